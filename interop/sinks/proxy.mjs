@@ -92,9 +92,8 @@ let sinkCount = 0
 /** @type {(url: string, error?: RegExp, ca?: string) => Promise<void>} */
 async function deliver(url, error, ca = 'ours') {
   const name = `hook${sinkCount++}`
-  const adding = node.ctl(
-    `sink set ${name} ${name} --to ${url}/hook${url.startsWith('https') && ca ? ` --ca-file ${ca}/ca.crt` : ''}`,
-  )
+  const trust = url.startsWith('https') && ca ? ` --ca-file ${ca}/ca.crt` : ''
+  const adding = node.ctl(`sink set ${name} ${name} --to ${url}/hook${trust}${url === plainUrl ? ' --proxy' : ''}`)
   if (error) {
     const { stderr } = await adding.then(
       () => assert.fail(`${url} was reached`),
@@ -117,7 +116,8 @@ await step('an HTTPS webhook needs the CA of its certificate', async () => {
 
 /** The error of a direct connection. */
 const DIRECT = /^(?!.*proxy).*cannot connect/s
-/** @type {[string, Record<string, string>, RegExp?, RegExp?][]} the environment, and the errors of HTTP and of HTTPS */
+const NO_PROXY = /has no proxy for this host/
+/** @type {[string, Record<string, string>, RegExp?, RegExp?][]} the environment, and the errors of HTTP with --proxy and of HTTPS */
 const CASES = [
   ['a proxy', both(openPort)],
   ['a proxy with a password', both(guardedPort, LOGIN)],
@@ -125,8 +125,8 @@ const CASES = [
   ['a missing password', both(guardedPort), /407.*`http_proxy`/, /407.*`https_proxy`/],
   ['a proxy that refuses', both(refusingPort), /403.*`http_proxy`/, /403.*`https_proxy`/],
   ['a proxy that does not run', both(absentPort, LOGIN), /refused.*`http_proxy`/, /refused.*`https_proxy`/],
-  ['HTTPS_PROXY alone', { HTTPS_PROXY: `127.0.0.1:${openPort}` }, DIRECT],
-  ['no_proxy', { ...both(openPort), no_proxy: 'other.test,.test' }, DIRECT, DIRECT],
+  ['HTTPS_PROXY alone', { HTTPS_PROXY: `127.0.0.1:${openPort}` }, NO_PROXY],
+  ['no_proxy', { ...both(openPort), no_proxy: 'other.test,.test' }, NO_PROXY, DIRECT],
 ]
 for (const [name, variables, plainError, secureError] of CASES) {
   await step(`webhooks with ${name}`, async () => {
@@ -138,7 +138,7 @@ for (const [name, variables, plainError, secureError] of CASES) {
   })
 }
 
-await step('a host that the node reaches by itself works with a proxy that refuses it, or does not run', async () => {
+await step('if the proxy refuses or does not run, plain HTTP works, and HTTPS does not bypass it', async () => {
   const { address } = await lookup(hostname(), 4)
   const [plain, secure] = await Promise.all([freePort(), freePort()])
   await once(createServer(receive).listen(plain, address), 'listening')
@@ -146,7 +146,7 @@ await step('a host that the node reaches by itself works with a proxy that refus
   for (const port of [refusingPort, absentPort]) {
     await restartWith(both(port))
     await deliver(`http://${hostname()}:${plain}`)
-    await deliver(`https://${hostname()}:${secure}`)
+    await deliver(`https://${hostname()}:${secure}`, /`https_proxy`.*no_proxy/)
   }
 })
 
@@ -155,7 +155,7 @@ await step('a job through a proxy', async () => {
   await restartWith(both(guardedPort, LOGIN))
   for (const side of [node, remote]) await side.ctl('sync set home')
   await call('PUT', `${remote.home}/lamp`, { on: true })
-  await node.ctl(`sync job set remote --database home --remote http://${HOST}:${remote.ports.http}/couch/home`)
+  await node.ctl(`sync job set remote --database home --remote http://${HOST}:${remote.ports.http}/couch/home --proxy`)
   await becomes(async () => (await call('GET', `${node.home}/lamp`)).on, true)
 })
 

@@ -4,10 +4,10 @@ use strum::{VariantArray, VariantNames};
 
 use self::AlarmKind::{
     AlertBehind, ClockSkew, Damaged, DeadLetters, DiskSlow, DiskSpace, Divergence, Expiring, GroupStuck, HistoryShort,
-    InsecurePeers, Lagging, LinkDisplaced, LinkLoop, LoginService, MembersDiffer, MessagesDropped, Misspelled,
-    NetworkSlow, NoQuorum, NotKept, OtherCluster, PausedByRestore, Repaired, RulesUnenforced, RunningOut,
-    SettingsDiffer, SinkBehind, SinkGap, SourceFailing, SourceGap, SyncFailing, Takeovers, TimeAhead, Unreachable,
-    ViewBehind, WritesRefused,
+    InsecurePeers, Lagging, LinkDisplaced, LinkLoop, LoginDefault, LoginService, MembersDiffer, MessagesDropped,
+    Misspelled, NetworkSlow, NoQuorum, NotKept, OtherCluster, PausedByRestore, Repaired, RulesUnenforced, RunningOut,
+    SettingsDiffer, SinkBehind, SinkGap, SinkProxy, SourceFailing, SourceGap, SyncFailing, Takeovers, TimeAhead,
+    Unreachable, ViewBehind, WritesRefused,
 };
 
 /// A kind of alarm, ordered by severity, the most severe first.
@@ -48,6 +48,10 @@ pub enum AlarmKind {
     RulesUnenforced,
     /// A stored access rule or definition has a filter or topic that cannot work.
     Misspelled,
+    /// The default login service belongs to a tenant.
+    LoginDefault,
+    /// A sink sends plain HTTP through a proxy that its settings do not name.
+    SinkProxy,
     /// A node has another value than most members for a setting that must be equal.
     SettingsDiffer,
     /// A call of an issuer's login service has failed in the last minute.
@@ -186,6 +190,14 @@ impl AlarmKind {
             SettingsDiffer => {
                 "A setting that must be equal on all nodes has another value on this one. Until that ends, the leader applies \
                  the largest value of each limit among the voters."
+            }
+            LoginDefault => {
+                "The login service of a tenant checks the user names without a prefix. So that customer gets the passwords of \
+                 deleted users, and of every mistyped name."
+            }
+            SinkProxy => {
+                "An earlier version has routed a sink through the proxy of the node's environment, because its webhook did not \
+                 answer. The proxy reads its items and its token, and may confirm them in place of the webhook."
             }
             LoginService => {
                 "The service that checks passwords fails or answers wrongly. Only clients that it has accepted before can log \
@@ -344,6 +356,14 @@ impl AlarmKind {
             }
             SettingsDiffer => {
                 "Give every node the same value, and restart those that you have changed; the notice then clears by itself."
+            }
+            LoginDefault => {
+                "Let its users log in as ISSUER/USER, and then run banyanctl issuer set ISSUER --login-default false. The alarm \
+                 then clears by itself."
+            }
+            SinkProxy => {
+                "Set the sink again: with proxy = true (--proxy) if the proxy is meant, and otherwise with proxy = false \
+                 (--proxy=false). The alarm then clears by itself."
             }
             LoginService => "Repair the service. `banyanctl issuer check --user NAME` shows its answer.",
             Expiring => {

@@ -7,7 +7,6 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::counts::Counts;
-use crate::meaning::Meaning;
 
 /// Largest number of members that are listed for one group.
 pub const MEMBERS_LISTED_MAX: usize = 100;
@@ -24,9 +23,6 @@ pub struct Groups {
     /// On the first page: the policies by the names of their groups, also of those without members.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub policies: BTreeMap<String, GroupPolicy>,
-    /// The `meaning` of each of `policies`, unless it is unknown.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub meanings: BTreeMap<String, Meaning>,
     /// On the first page: the policies that have a tenant or a filter. They are not in `policies`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub scoped_policies: Vec<ScopedPolicy>,
@@ -45,9 +41,6 @@ pub struct ScopedPolicy {
     pub filter: Option<String>,
     /// Its settings.
     pub policy: GroupPolicy,
-    /// Its `meaning`, unless that is unknown.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub meaning: Option<Meaning>,
 }
 
 /// Answer to a change of a policy.
@@ -67,9 +60,6 @@ pub struct NamedGroups {
     pub revision: u64,
     /// The policy of this name without a filter, if one is set.
     pub policy: Option<GroupPolicy>,
-    /// Its `meaning`, unless that is unknown.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub meaning: Option<Meaning>,
     /// Settings of these policies that are valid but probably do not do what is intended.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
@@ -112,11 +102,6 @@ pub struct GroupPolicy {
     /// all these users.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub shared: bool,
-    /// Selects the behaviour of Banyan 0.4 or 0.5 for this policy. Omit this key unless you have upgraded from 0.4.
-    ///
-    /// If it is omitted, a policy keeps its own. Answers have it beside the policy.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub meaning: Option<Meaning>,
 }
 
 /// Answer to `POST /v1/groups/{name}/skip`.

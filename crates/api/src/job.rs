@@ -14,6 +14,9 @@ pub struct JobSettings {
     pub database: String,
     /// The URL of an existing remote database, without credentials.
     pub remote: String,
+    /// For a `remote` with `http://`: whether the requests go through the proxy of the node's environment.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub proxy: bool,
     /// Whether the job sends documents to the remote database, fetches them from there, or does both.
     #[serde(default)]
     pub direction: JobDirection,

@@ -38,7 +38,6 @@
 //! | [`definition`] | the kinds of definitions |
 //! | [`check`] | refusals and warnings for changes of definitions |
 //! | [`compare`] | whether the cluster has given secrets |
-//! | [`meaning`] | the version whose rules apply to a sink or a policy |
 //! | [`problem`] | errors, RFC 9457 |
 //! | [`schema`] | JSON schemas of texts with a syntax |
 //! | [`timestamp`] | times as text |
@@ -62,7 +61,6 @@ pub mod job;
 pub mod keep;
 pub mod link;
 pub mod list;
-pub mod meaning;
 pub mod messages;
 pub mod object;
 pub mod past;

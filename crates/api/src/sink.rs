@@ -9,7 +9,6 @@ use serde::{Deserialize, Serialize};
 use crate::counts::Counts;
 use crate::job::JobState;
 use crate::link::{Displacement, LinkSettings};
-use crate::meaning::Meaning;
 use crate::messages::MessageItem;
 
 /// Body of `PUT /v1/sinks/{name}`.
@@ -60,11 +59,11 @@ pub struct SinkSettings {
     /// The server's own certificate works too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca: Option<String>,
-    /// Selects the behaviour of Banyan 0.4 or 0.5 for this sink. Omit this key unless you have upgraded from 0.4.
+    /// For a webhook with `http://`: whether its requests go through the proxy of the node's environment.
     ///
-    /// If it is omitted, a sink keeps its own. It is not shown if that version is unknown.
+    /// By default they go directly. If it is omitted, a sink keeps a route that an earlier version has chosen, as long as `to` stays.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub meaning: Option<Meaning>,
+    pub proxy: Option<bool>,
     /// Whether the sink is paused. Its messages wait.
     #[serde(default)]
     pub paused: bool,
@@ -160,7 +159,7 @@ pub struct Sink {
 pub struct SinkProgress {
     /// Its state; never `done`.
     pub state: JobState,
-    /// For a webhook: the route that has first worked. The sink uses no other.
+    /// For a webhook with `http://`: its route.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub route: Option<Route>,
     /// Why it is waiting.
@@ -279,16 +278,12 @@ pub enum SinkItemContent {
 }
 
 impl SinkSettings {
-    /// Whether the target is a webhook.
+    /// Whether the target is a webhook without TLS.
     #[must_use]
-    pub fn is_webhook(&self) -> bool {
-        self.to.get(..4).is_some_and(|start| start.eq_ignore_ascii_case("http"))
-    }
-
-    /// Whether a skipped message becomes a dead letter.
-    #[must_use]
-    pub fn writes_letters(&self) -> bool {
-        self.meaning != Some(Meaning::V0_4) || self.dead_letters.is_some()
+    pub fn is_plain_webhook(&self) -> bool {
+        self.to
+            .get(..7)
+            .is_some_and(|start| start.eq_ignore_ascii_case("http://"))
     }
 }
 

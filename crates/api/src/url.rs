@@ -3,6 +3,10 @@
 use http::Uri;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
+/// The refusal of the setting `proxy` beside another URL than one of plain HTTP.
+pub const PROXY_NEEDS_PLAIN_HTTP: &str = "proxy: only a URL with http:// has this setting; omit it. For https://, \
+    the variables `https_proxy` and `no_proxy` of the nodes decide.";
+
 /// `http[s]://HOST[:PORT]/PATH`.
 #[derive(Debug, Clone)]
 pub struct RemoteUrl {

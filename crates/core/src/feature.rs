@@ -88,6 +88,12 @@ impl FeatureLevel {
     }
 }
 
+/// A sink, a sync job or an issuer may have the setting `proxy`.
+pub const NAMES_PROXIES: FeatureLevel = FeatureLevel(8);
+
+/// Sinks, policies and sync jobs have no mark of the version that has stored them. Their settings alone decide what they do.
+pub const DROPS_MARKS: FeatureLevel = FeatureLevel(8);
+
 impl Default for FeatureLevel {
     fn default() -> Self {
         Self::FIRST

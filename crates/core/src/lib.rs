@@ -24,7 +24,6 @@
 //! | [`share`] | the part of a common limit that one party may take, and the party that gives way |
 //! | [`publisher`] | the client and the user that have sent a message |
 //! | [`feature`] | features that all members must support before any member uses them |
-//! | [`meaning`] | the version whose rules apply to a stored definition |
 //! | [`planted`] | deliberate bugs that the simulator must find; none in a release |
 //! | [`small_map`] | an ordered map that is small while it has few entries |
 //! | [`counter`] | subtraction from counts, checked in tests and simulations |
@@ -51,7 +50,6 @@ pub mod json;
 pub mod keep;
 pub mod keyspace;
 pub mod limits;
-pub mod meaning;
 pub mod metadata;
 pub mod party;
 pub mod planted;

@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::connection::{Ca, ConnectError, Connection, Connector, IDLE_TIME_MAX, KeptRoutes, excerpt};
+use crate::connection::{Ca, ConnectError, Connection, Connector, IDLE_TIME_MAX, excerpt};
 use crate::signature::{SigningKey, sign};
 
 /// Largest answer, bytes.
@@ -30,9 +30,8 @@ type Result<T> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
 
 struct Caller {
     service: Service,
-    /// By URL.
-    pools: Mutex<BTreeMap<String, Arc<Pool>>>,
-    routes: KeptRoutes,
+    /// By URL and the setting `proxy`.
+    pools: Mutex<BTreeMap<(String, bool), Arc<Pool>>>,
 }
 
 /// The connections to one service.
@@ -46,20 +45,20 @@ struct Pool {
 
 /// The function with which `service` calls login services.
 pub fn caller(service: Service) -> CallService {
-    let (pools, routes) = Default::default();
-    let caller = Arc::new(Caller { service, pools, routes });
-    Box::new(move |url, login| {
+    let pools = Mutex::default();
+    let caller = Arc::new(Caller { service, pools });
+    Box::new(move |url, names_proxy, login| {
         let caller = Arc::clone(&caller);
         Box::pin(async move {
-            let answer = caller.post(&url, &login).await;
+            let answer = caller.post(&url, names_proxy, &login).await;
             answer.map_err(|error| excerpt(&error.to_string()))
         })
     })
 }
 
 impl Caller {
-    async fn post(&self, url: &str, login: &LoginRequest) -> Result<Option<LoginAnswer>> {
-        let pool = self.pool(url)?;
+    async fn post(&self, url: &str, names_proxy: bool, login: &LoginRequest) -> Result<Option<LoginAnswer>> {
+        let pool = self.pool(url, names_proxy)?;
         let (request, mut connection) = (self.request(&pool.url, login)?, pool.connect().await?);
         let (head, body) = connection.send(request).await?.into_parts();
         let (body, proxy) = (to_bytes(body, BYTES_MAX).await, connection.proxy().map(str::to_owned));
@@ -80,21 +79,22 @@ impl Caller {
         }
     }
 
-    fn pool(&self, url: &str) -> Result<Arc<Pool>> {
+    fn pool(&self, url: &str, names_proxy: bool) -> Result<Arc<Pool>> {
         let mut pools = self.pools.lock();
         pools.retain(|_, pool| pool.created_at.elapsed() < POOL_AGE_MAX);
-        if let Some(pool) = pools.get(url) {
+        let key = (url.to_owned(), names_proxy);
+        if let Some(pool) = pools.get(&key) {
             return Ok(Arc::clone(pool));
         }
         let parsed = RemoteUrl::parse_document(url)?;
         let pool = Arc::new(Pool {
-            connector: Connector::new(&self.service.handle(), parsed.clone(), Ca::System, self.routes.of(url))
+            connector: Connector::new(&self.service.handle(), parsed.clone(), Ca::System, names_proxy)
                 .map_err(ConnectError::for_issuers)?,
             url: parsed,
             created_at: Instant::now(),
             idle: Mutex::default(),
         });
-        pools.insert(url.to_owned(), Arc::clone(&pool));
+        pools.insert(key, Arc::clone(&pool));
         Ok(pool)
     }
 

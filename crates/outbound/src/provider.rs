@@ -17,7 +17,7 @@ use banyan_service::clients::issuer_keys::FetchKeys;
 use banyan_settings::Remotes;
 use serde::Deserialize;
 
-use crate::connection::{Ca, ConnectError, Connector, KeptRoute, KeptRoutes};
+use crate::connection::{Ca, ConnectError, Connector};
 
 /// Time for both requests.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -35,12 +35,11 @@ enum Document {
 
 /// The function with which `service` fetches keys.
 pub fn fetcher(service: Service) -> FetchKeys {
-    let routes = Arc::<KeptRoutes>::default();
     Box::new(move |issuer: Arc<Issuer>| {
-        let (service, routes) = (service.clone(), Arc::clone(&routes));
+        let service = service.clone();
         Box::pin(async move {
             let url = issuer.keys_url.as_deref().unwrap_or_default();
-            let fetched = tokio::time::timeout(TIMEOUT, fetch(&service, url, &issuer.issuer, &routes.of(url))).await;
+            let fetched = tokio::time::timeout(TIMEOUT, fetch(&service, url, &issuer)).await;
             let fetched = fetched.unwrap_or_else(|_| Err(format!("no answer within {TIMEOUT:?}").into()));
             // The text may quote the provider.
             fetched.map_err(|error| format!("{url}: {:.400}", error.to_string()))
@@ -48,18 +47,18 @@ pub fn fetcher(service: Service) -> FetchKeys {
     })
 }
 
-async fn fetch(service: &Service, url: &str, iss: &str, route: &KeptRoute) -> Result<String> {
+async fn fetch(service: &Service, url: &str, settings: &Issuer) -> Result<String> {
     let url = RemoteUrl::parse_document(url)?;
-    let mut document = get(service, &url, route).await?;
+    let mut document = get(service, &url, settings.uses_proxy).await?;
     if let Document::Discovery { issuer, jwks_uri } = &document {
-        if issuer != iss {
+        if *issuer != settings.issuer {
             return Err(format!("it describes the issuer {issuer:?}; set that as `issuer`").into());
         }
         let is_near = |next: &RemoteUrl| (next.has_tls, &next.host, next.port) == (url.has_tls, &url.host, url.port);
         let next = RemoteUrl::parse_document(jwks_uri).ok().filter(is_near);
         let next = next
             .ok_or_else(|| format!("it refers to another server; if you trust {jwks_uri:?}, set that as `keys_url`"))?;
-        document = get(service, &next, route).await?;
+        document = get(service, &next, settings.uses_proxy).await?;
     }
     let Document::Keys { keys } = document else {
         return Err("its `jwks_uri` is not a key set".into());
@@ -75,9 +74,9 @@ async fn fetch(service: &Service, url: &str, iss: &str, route: &KeptRoute) -> Re
     }
 }
 
-async fn get(service: &Service, url: &RemoteUrl, route: &KeptRoute) -> Result<Document> {
+async fn get(service: &Service, url: &RemoteUrl, names_proxy: bool) -> Result<Document> {
     let connector =
-        Connector::new(&service.handle(), url.clone(), Ca::System, route.clone()).map_err(ConnectError::for_issuers)?;
+        Connector::new(&service.handle(), url.clone(), Ca::System, names_proxy).map_err(ConnectError::for_issuers)?;
     let mut connection = connector
         .connect(&Remotes::default())
         .await

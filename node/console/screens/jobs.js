@@ -80,8 +80,9 @@ function describe(job) {
 /** @type {(name: string, paused: boolean) => Promise<void>} */
 async function setPaused(name, paused) {
   // A PUT replaces all settings but the secret.
-  const { database, remote, direction, filter, continuous, user } = await get('/v1/sync/jobs/{name}', { name })
-  await send('put', '/v1/sync/jobs/{name}', { name }, { body: { database, remote, direction, filter, continuous, user, paused } })
+  const { database, remote, proxy, direction, filter, continuous, user } = await get('/v1/sync/jobs/{name}', { name })
+  const body = { database, remote, proxy, direction, filter, continuous, user, paused }
+  await send('put', '/v1/sync/jobs/{name}', { name }, { body })
   notify('good', `${paused ? 'Paused' : 'Resumed'} the job ${name}.`)
 }
 
@@ -108,9 +109,10 @@ function editJob(job) {
     ),
     job && h('p', 'hint', 'The stored password or token stays, unless you change the URL or the user: then enter it again.'),
     checkbox('Keep running after it has caught up', 'continuous', job?.continuous ?? true),
+    checkbox('Send plain HTTP through the proxy of the node, which can read it', 'proxy', job?.proxy),
   ]
   /** @param {import('../ui/form.js').Values} values */
-  async function action({ name, database, remote, continuous, ...optional }) {
+  async function action({ name, database, remote, continuous, proxy, ...optional }) {
     const present = (await get('/v1/sync/jobs', {})).items.find((other) => other.name === name)
     if (!job && present) {
       throw new Problem({ field: 'name', detail: 'A job of this name exists. Choose another name, or edit that job.' })
@@ -120,7 +122,7 @@ function editJob(job) {
       'put',
       '/v1/sync/jobs/{name}',
       { name },
-      { body: { ...given, database, remote, continuous: Boolean(continuous), paused: present?.paused } },
+      { body: { ...given, database, remote, continuous: Boolean(continuous), proxy: Boolean(proxy), paused: present?.paused } },
     )
     notify('good', `Saved the job ${name}.`)
   }

@@ -7,16 +7,17 @@ import * as format from '../ui/format.js'
 import { section, table, tenantOf } from '../ui/page.js'
 import { button, notify, WRITES } from '../ui/widgets.js'
 import { LETTERS_FIELD, lettersLink } from './counts.js'
-import { meaningField } from './meaning.js'
 
 /** @typedef {Api['ScopedPolicy']} Scoped */
 
 const ADMIN = { ...WRITES, 'data-needs': 'admin' }
+/** The idle timeout unless a policy has its own, seconds. */
+const IDLE_TIMEOUT_S = 86_400
 const NUMBER = { type: 'number', min: 1 }
 
-/** @type {(page: Pick<Api['Groups'], 'policies' | 'meanings' | 'scoped_policies'>) => Scoped[]} */
-const policiesOf = ({ policies = {}, meanings = {}, scoped_policies = [] }) => [
-  ...Object.entries(policies).map(([group, policy]) => ({ group, policy, meaning: meanings[group] })),
+/** @type {(page: Pick<Api['Groups'], 'policies' | 'scoped_policies'>) => Scoped[]} */
+const policiesOf = ({ policies = {}, scoped_policies = [] }) => [
+  ...Object.entries(policies).map(([group, policy]) => ({ group, policy })),
   ...scoped_policies,
 ]
 
@@ -26,13 +27,6 @@ const scopeOf = ({ group, tenant, filter }) => ({ name: group, tenant: tenant ||
 /** @param {Scoped} scoped */
 const lettersOf = ({ group, tenant, policy }) =>
   `${policy.dead_letters ?? (tenant ? `dead-letters/tenants/${tenant}` : 'dead-letters')}/${group}`
-
-/**
- * The idle timeout unless a policy has its own.
- *
- * @param {Scoped} [scoped]
- */
-const idleDefaultOf = (scoped) => (scoped?.meaning === '0.4' ? 0 : 86_400)
 
 export const newPolicyButton = () => button('New policy', () => edit(), ADMIN)
 
@@ -52,7 +46,7 @@ export function policyTable(page) {
     ['Key levels', ({ policy }) => policy.key_levels, 'number'],
     ['Ack timeout', ({ policy }) => policy.ack_timeout_s && format.seconds(policy.ack_timeout_s), 'number'],
     ['Deliveries at most', ({ policy }) => policy.max_deliveries, 'number'],
-    ['Idle timeout', (scoped) => format.seconds(scoped.policy.idle_timeout_s ?? idleDefaultOf(scoped)), 'number'],
+    ['Idle timeout', ({ policy }) => format.seconds(policy.idle_timeout_s ?? IDLE_TIMEOUT_S), 'number'],
     ['Dead letters', (scoped) => lettersLink(lettersOf(scoped))],
     [
       'Actions',
@@ -84,19 +78,18 @@ function edit(former) {
     field('Idle timeout, seconds', 'idle_timeout_s', policy?.idle_timeout_s, {
       ...NUMBER,
       min: 0,
-      placeholder: `${idleDefaultOf(former)}`,
+      placeholder: `${IDLE_TIMEOUT_S}`,
       hint: 'Messages wait for this long after the last worker has left. 0 ends the group at once.',
     }),
     field('Topic of dead letters', 'dead_letters', policy?.dead_letters, LETTERS_FIELD),
     checkbox('Meant for several users, who may read each other’s dead letters', 'shared', policy?.shared),
-    former && meaningField(former.meaning),
   ]
   const title = former ? `Edit the policy of ${former.group}` : 'New policy'
   ask(
     title,
     fields,
     'Save',
-    async ({ name, tenant, filter, dead_letters, shared, meaning, ...texts }) => {
+    async ({ name, tenant, filter, dead_letters, shared, ...texts }) => {
       const scope = scopeOf({ group: name, tenant, filter })
       /** @param {Scoped} other */
       const isSame = (other) => JSON.stringify(scopeOf(other)) === JSON.stringify(scope)
@@ -109,7 +102,6 @@ function edit(former) {
         ...Object.fromEntries(numbers),
         dead_letters: dead_letters || undefined,
         shared: shared ? true : undefined,
-        meaning: /** @type {Api['Meaning']} */ (meaning) || undefined,
       }
       const { warnings = [] } = await send('put', '/v1/groups/{name}/policy', scope, { body })
       notify('good', `Saved the policy of ${name}.`)

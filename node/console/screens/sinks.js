@@ -10,7 +10,6 @@ import { warningsOf } from '../ui/warnings.js'
 import { badge, button, empty, facts, notify, WRITES } from '../ui/widgets.js'
 import { countFacts, LETTERS_FIELD } from './counts.js'
 import { describeLink, linkFields, linkOf } from './links.js'
-import { meaningField } from './meaning.js'
 
 const ADMIN = { ...WRITES, 'data-needs': 'admin' }
 const TONES = /** @type {const} */ ({ running: 'good', waiting: 'warn', paused: 'plain', done: 'plain' })
@@ -78,10 +77,7 @@ function describe(sink, now) {
 }
 
 /** @param {Api['Sink']} sink */
-const dropsSkipped = (sink) => sink.meaning === '0.4' && !sink.dead_letters
-
-/** @param {Api['Sink']} sink */
-const optionsOf = ({ single, batch_items, send_late, skip_refused, dead_letters, mqtt, meaning }) =>
+const optionsOf = ({ single, batch_items, send_late, skip_refused, dead_letters, mqtt }) =>
   [
     describeLink(mqtt),
     single && 'one item in each request',
@@ -89,7 +85,6 @@ const optionsOf = ({ single, batch_items, send_late, skip_refused, dead_letters,
     send_late && 'sends late writes',
     skip_refused && 'skips refused items',
     dead_letters && `dead letters beneath ${dead_letters}`,
-    meaning === '0.4' && 'the meaning of version 0.4',
   ]
     .filter(Boolean)
     .join(', ')
@@ -113,8 +108,7 @@ function actions(sink) {
   const effect = [
     h('span', 'mono', failing?.topic ?? failing?.cursor),
     h('br', ''),
-    dropsSkipped(sink) ? 'It is dropped' : 'It becomes a dead letter',
-    ', and the target gets a gap instead.',
+    'It becomes a dead letter, and the target gets a gap instead.',
     !sink.refused && ' If the target is down, the next item fails too.',
   ]
   const skip = () =>
@@ -168,13 +162,18 @@ function edit(sink) {
       class: 'mono',
       hint: 'For a webhook: NAME: VALUE in each line. NAME: alone keeps the stored value, unless you change the URL.',
     }),
+    field('Route of plain HTTP', 'route', typeof sink?.proxy === 'boolean' ? sink.route : '', {
+      options: { '': sink?.route === 'proxy' && !sink.proxy ? 'through the proxy, not confirmed' : 'the default', ...ROUTES },
+      hint: 'For a webhook with http://. The default is direct. The proxy of the node can read the requests.',
+    }),
     field('CA certificates', 'ca', sink?.ca, {
       rows: 2,
       class: 'mono',
       hint: 'As PEM. They replace those that the node trusts.',
     }),
   ]
-  const hasMore = headers.length || sink?.batch_items || sink?.dead_letters || sink?.single || sink?.send_late || sink?.ca
+  const isSet = sink?.batch_items || sink?.dead_letters || sink?.single || sink?.send_late || sink?.ca
+  const hasMore = headers.length || isSet || sink?.route === 'proxy'
   const fields = [
     beside(
       field('Name', 'name', sink?.name, { required: true, readonly: Boolean(sink) }),
@@ -200,12 +199,7 @@ function edit(sink) {
         hint: sink?.credential ? 'The stored one stays, unless you change the URL.' : undefined,
       }),
     ),
-    checkbox(
-      `${sink && dropsSkipped(sink) ? 'Drop' : 'Make a dead letter of'} an item that the target refuses`,
-      'skip_refused',
-      sink?.skip_refused,
-    ),
-    sink && meaningField(sink.meaning),
+    checkbox('Make a dead letter of an item that the target refuses', 'skip_refused', sink?.skip_refused),
     h('details', { open: Boolean(hasMore) }, h('summary', '', 'Batches, headers and more'), h('div', 'stack', more)),
     h(
       'details',
@@ -242,7 +236,7 @@ function edit(sink) {
       headers: headersOf(values.headers),
       ca: values.ca.trim() ? values.ca : undefined,
       mqtt: linkOf(values),
-      meaning: /** @type {Api['Meaning']} */ (values.meaning) || undefined,
+      proxy: values.route ? values.route === 'proxy' : undefined,
     })
     // Whatever the list shows, PostgreSQL and brokers take only a password.
     const body = { ...settings, [takesOnlyPassword(to) ? 'password' : kind]: credential || undefined }

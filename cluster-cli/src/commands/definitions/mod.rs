@@ -17,6 +17,7 @@
 //! | `first_administrator` | the order of the steps in a cluster without an administrator |
 //! | `check` | the refusals and warnings of a node, before the first change |
 //! | `login_default` | the default login service, if the files do not name it |
+//! | `upgraded` | files that were written for an earlier version |
 //! | `compare` | the secrets that differ from those of the cluster |
 //! | `widening`, `accounts` | the access that a step adds; the same for other imports |
 //! | `change`, `lacking`, `execute` | showing the changes, and the definitions that only the cluster has; making the changes |
@@ -42,6 +43,7 @@ mod secret;
 mod session;
 mod settings;
 mod stored;
+mod upgraded;
 pub(super) mod users;
 mod variable;
 mod widening;

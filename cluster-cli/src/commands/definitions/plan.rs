@@ -3,11 +3,11 @@
 use banyan_api::compare::SecretState;
 use serde_json::Value;
 
-use super::conflicts;
 use super::file::{Definition, Wanted, refuse};
 use super::kind::{Id, Kind, Member};
 use super::secret::Reference;
 use super::stored::{Stored, StoredDefinition, initial_settings};
+use super::{conflicts, upgraded};
 use crate::error::CliError;
 
 /// The change of one definition.
@@ -58,6 +58,7 @@ pub(super) fn steps<'a>(wanted: &'a Wanted, stored: &'a Stored, pruned: &[&'a Id
     // A new history may overlap a deleted one.
     let steps = Vec::from_iter(pruned.chain(set).filter(is_change));
     let mut mistakes = conflicts::find(&steps, wanted, stored);
+    mistakes.extend(steps.iter().flat_map(|step| upgraded::mistakes(step, wanted)));
     for step in steps.iter().filter(|step| step.drops_secrets) {
         mistakes.extend(lost_secret(step, stored).map(|member| {
             wanted.at(
@@ -78,10 +79,6 @@ fn step<'a>(id: &'a Id, wanted: &'a Definition, former: Option<&'a StoredDefinit
         match before.and_then(|before| before.get("deny")) {
             Some(denied) => drop(members.entry("deny").or_insert_with(|| denied.clone())),
             None => members.retain(|key, value| key != "deny" || texts(value).next().is_some()),
-        }
-        // A file that was written for an earlier version does not change what its definitions mean.
-        if let Some(meaning) = before.and_then(|before| before.get("meaning")) {
-            members.entry("meaning").or_insert_with(|| meaning.clone());
         }
     }
     // The file of the original does not show whether this cluster replaces it, or is a copy that would take its sessions at brokers.

@@ -1,6 +1,5 @@
 //! Writes definitions as TOML, without the members that have their default.
 
-use banyan_api::meaning::Meaning;
 use banyan_api::url::encode;
 use serde_json::{Value, json};
 
@@ -25,10 +24,6 @@ pub(super) fn file(stored: &Stored) -> String {
 
 fn table(id: &Id, definition: &StoredDefinition) -> String {
     let mut settings = without_defaults(id.kind, &definition.settings);
-    // A new definition gets the present meaning by itself.
-    if let Some(members) = settings.as_object_mut() {
-        members.retain(|key, value| key != "meaning" || *value != json!(Meaning::V0_5));
-    }
     for member in &definition.secrets {
         let file = format!("secrets/{}.{}.{}", id.kind.table(), encode(&id.name), member.join("."));
         *member.iter().fold(&mut settings, |json, key| &mut json[key]) = json!({ "file": file });

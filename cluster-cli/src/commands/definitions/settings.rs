@@ -32,6 +32,7 @@ use serde_json::Value;
 use serde_path_to_error::Segment;
 
 use super::kind::{Kind, Member};
+use super::upgraded::without_meaning;
 
 /// A wrong member, and what to do about it.
 pub(super) struct Mistake(pub(super) Member, pub(super) String);
@@ -79,6 +80,9 @@ impl Form {
         }
         Self {
             given: |json| {
+                if let (Some(value), Some(instead)) = (json.get("meaning"), T::MEANING_0_4) {
+                    return Err(Mistake(vec!["meaning".to_owned()], without_meaning(value, instead)));
+                }
                 let settings: T = serde_path_to_error::deserialize(json).map_err(|error| of_serde(&error))?;
                 settings.check()?;
                 serde_json::to_value(settings.normalized()).map_err(|error| Mistake(Vec::new(), error.to_string()))
@@ -123,6 +127,9 @@ pub(super) fn unknown<'a>(noun: &str, name: &str, known: impl IntoIterator<Item 
 
 /// The body of a `PUT`.
 trait Settings: Serialize + DeserializeOwned + JsonSchema {
+    /// The settings to write in place of `meaning = "0.4"`, if version 0.6 had that key.
+    const MEANING_0_4: Option<&str> = None;
+
     fn check(&self) -> Checked {
         Ok(())
     }
@@ -167,7 +174,9 @@ fn sorted(mut names: Vec<String>) -> Vec<String> {
     names
 }
 
-impl Settings for GroupPolicy {}
+impl Settings for GroupPolicy {
+    const MEANING_0_4: Option<&str> = Some("write `shared = true`, and `idle_timeout_s = 0` unless it has a timeout");
+}
 
 impl Settings for Defaults {
     fn check(&self) -> Checked {
@@ -221,6 +230,10 @@ impl Settings for ViewDefinition {
 }
 
 impl Settings for SinkSettings {
+    const MEANING_0_4: Option<&str> = Some(
+        "write `sslmode=verify-full` in place of `require` or `verify-ca`. A skipped message becomes a dead letter",
+    );
+
     fn check(&self) -> Checked {
         match self.to.as_str() {
             // A node has the parser of libpq.

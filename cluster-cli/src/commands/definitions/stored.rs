@@ -105,22 +105,12 @@ fn items(session: &Session<'_>, kind: Kind) -> Result<Vec<(Id, Value)>, CliError
 /// The first page of the groups has all of them.
 fn policies(page: &Value) -> Vec<(Id, Value)> {
     let plain = page["policies"].as_object().into_iter().flatten();
-    let with_meaning = |policy: &Value, meaning: &Value| {
-        let mut policy = policy.clone();
-        policy["meaning"] = meaning.clone();
-        policy
-    };
-    let plain = plain.map(|(group, policy)| {
-        (
-            Id::of_policy(None, group, None),
-            with_meaning(policy, &page["meanings"][group]),
-        )
-    });
+    let plain = plain.map(|(group, policy)| (Id::of_policy(None, group, None), policy.clone()));
     let scoped = page["scoped_policies"].as_array().into_iter().flatten().map(|item| {
         let [tenant, group, filter] = ["tenant", "group", "filter"].map(|member| item[member].as_str());
         (
             Id::of_policy(tenant, group.unwrap_or_default(), filter),
-            with_meaning(&item["policy"], &item["meaning"]),
+            item["policy"].clone(),
         )
     });
     plain.chain(scoped).collect()

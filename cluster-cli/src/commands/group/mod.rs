@@ -197,7 +197,6 @@ fn fetch_all(client: &Client, tenant: Option<&String>) -> Result<Groups, CliErro
         })?;
         all.items.append(&mut page.items);
         all.policies.append(&mut page.policies);
-        all.meanings.append(&mut page.meanings);
         all.scoped_policies.append(&mut page.scoped_policies);
         (all.revision, all.next) = (page.revision, page.next);
         if all.next.is_none() {

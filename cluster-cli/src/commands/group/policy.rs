@@ -3,7 +3,6 @@
 use std::num::{NonZeroU8, NonZeroU32};
 
 use banyan_api::group::GroupPolicy;
-use banyan_api::meaning::Meaning;
 use banyan_core::limits::TOPIC_LEVELS_MAX;
 use clap::Args;
 
@@ -31,9 +30,6 @@ pub(crate) struct PolicyChanges {
     /// Keep the messages for this time after the last worker has left; 0s ends the group at once [default: 24h]
     #[arg(long, value_name = "TIME", value_parser = idle_timeout)]
     idle_timeout: Option<u32>,
-    /// The version whose rules apply: 0.4, or 0.5 for the present ones; otherwise a policy keeps its own
-    #[arg(long, value_name = "VERSION")]
-    meaning: Option<Meaning>,
 }
 
 /// `None` removes a setting.
@@ -85,7 +81,6 @@ impl PolicyChanges {
             max_deliveries: self.max_deliveries.map_or(former.max_deliveries, |setting| setting.0),
             dead_letters: self.dead_letters.clone().or(former.dead_letters),
             idle_timeout_s: self.idle_timeout.or(former.idle_timeout_s),
-            meaning: self.meaning,
         }
     }
 }

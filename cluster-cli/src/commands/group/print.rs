@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use banyan_api::group::{Group, Groups, NamedGroups, OldestMessage};
-use banyan_api::meaning::Meaning;
 
 use super::policy::options;
 use crate::commands::counts::dropped;
@@ -78,9 +77,6 @@ pub(super) fn named(named: &NamedGroups, output: &mut Output<'_>) -> Result<(), 
     }
     let policy = named.policy.as_ref().and_then(options);
     output.line(&format!("policy: {}", printable(policy.as_deref().unwrap_or("none"))))?;
-    if named.meaning == Some(Meaning::V0_4) {
-        output.line("meaning: 0.4; `group set --meaning 0.5` changes it")?;
-    }
     crate::warnings::print(&named.warnings);
     for scoped in &named.scoped_policies {
         let (filter, policy) = (or_dash(scoped.filter.as_ref()), options(&scoped.policy));

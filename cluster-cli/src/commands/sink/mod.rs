@@ -39,9 +39,6 @@ pub(crate) enum Commands {
         /// For a sink with --state: send all values again
         #[arg(long)]
         from_start: bool,
-        /// For a webhook: its route from now on; otherwise it keeps the one that has first worked
-        #[arg(long, value_parser = ["direct", "proxy"])]
-        route: Option<String>,
     },
     /// Make a dead letter of the item at which the sink waits; the target gets a gap instead
     Skip(Confirmed),
@@ -94,23 +91,15 @@ impl Commands {
                 (sink, "set; `banyanctl sink list` shows its progress")
             }
             Self::Pause(Named { name }) => (call(Method::POST, name, "/pause", Vec::new())?, "paused"),
-            Self::Run {
-                name,
-                from_start,
-                route,
-            } => {
-                let query = vec![("from_start", Some(from_start.to_string())), ("route", route.clone())];
+            Self::Run { name, from_start } => {
+                let query = vec![("from_start", Some(from_start.to_string()))];
                 (call(Method::POST, name, "/run", query)?, "started")
             }
             Self::Skip(Confirmed { name, yes }) => {
                 let item = failing_item(|| fetch(name))?;
                 if !yes {
                     complain(&printable(&print::refused(&item)));
-                    let fate = match fetch(name)?.settings.writes_letters() {
-                        true => "becomes a dead letter",
-                        false => "is dropped",
-                    };
-                    ask::to_confirm(&format!("It {fate}. Type yes to continue:"), "yes")?;
+                    ask::to_confirm("It becomes a dead letter. Type yes to continue:", "yes")?;
                 }
                 (
                     call(Method::POST, name, "/skip", vec![("cursor", Some(item.cursor))])?,

@@ -1,7 +1,6 @@
 //! Sinks as text.
 
 use banyan_api::job::JobState;
-use banyan_api::meaning::Meaning;
 use banyan_api::sink::{GapReason, RefusedItem, Route, Sink, SinkList, SinkMode};
 
 use crate::commands::counts::dropped;
@@ -92,10 +91,6 @@ pub(super) fn show(sink: &Sink, now: u64, output: &mut Output<'_>) -> Result<(),
                 .ca
                 .as_ref()
                 .map(|pem| output::counted(pem.matches("-----BEGIN").count() as u64, "certificate")),
-        ),
-        (
-            "meaning",
-            (settings.meaning == Some(Meaning::V0_4)).then(|| "0.4; `sink set --meaning 0.5` changes it".to_owned()),
         ),
         ("state", Some(state(sink).to_owned())),
         ("node", sink.node.map(|node| node.to_string())),

@@ -5,7 +5,6 @@ use std::num::{NonZeroU16, NonZeroU32};
 use std::path::{Path, PathBuf};
 
 use banyan_api::link::LinkSettings;
-use banyan_api::meaning::Meaning;
 use banyan_api::sink::{Sink, SinkMode, SinkSettings};
 use banyan_runtime::files::secret;
 use clap::Args;
@@ -72,9 +71,9 @@ pub(crate) struct Set {
     /// For a broker: also send the current values after each connect, as --state does
     #[arg(long)]
     resend_values: bool,
-    /// The version whose rules apply: 0.4, or 0.5 for the present ones; otherwise a sink keeps its own
-    #[arg(long, value_name = "VERSION")]
-    meaning: Option<Meaning>,
+    /// For a webhook with http://: send through the proxy of the node's environment, which can read the requests
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    proxy: Option<bool>,
     /// Do not try the target first
     #[arg(long)]
     no_try: bool,
@@ -106,7 +105,7 @@ impl Set {
             single: self.single,
             headers: self.headers()?,
             ca: self.ca_file.as_deref().map(read_authorities).transpose()?,
-            meaning: self.meaning,
+            proxy: self.proxy,
             paused: false,
             secret: read(self.secret_file.as_deref(), secret::token_in)?.or(self.no_credential.then(String::new)),
             token: read(self.token_file.as_deref(), secret::token_in)?,

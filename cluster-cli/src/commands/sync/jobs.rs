@@ -61,6 +61,9 @@ pub(crate) struct Set {
     /// The database on the other side
     #[arg(long, value_name = "URL", required_unless_present = "invitation")]
     remote: Option<String>,
+    /// For a URL with http://: send through the proxy of the node's environment, which can read the requests
+    #[arg(long)]
+    proxy: bool,
     /// both (the default), push or pull
     #[arg(long, value_name = "WAY", value_parser = direction)]
     direction: Option<JobDirection>,
@@ -136,6 +139,7 @@ impl Set {
         let settings = JobSettings {
             database: self.database.clone().unwrap_or(invited.database),
             remote: self.remote.clone().unwrap_or(invited.remote),
+            proxy: self.proxy,
             direction: self.direction.unwrap_or(invited.direction),
             filter: self.filter.clone(),
             continuous: !self.once,

@@ -81,7 +81,10 @@ pub(super) fn show(job: &Job, output: &mut Output<'_>) -> Result<(), CliError> {
     let copied = |flow: &FlowProgress| format!("{}, {}", counted(flow.revisions, "revision"), bytes_text(flow.bytes));
     let mut lines = vec![
         ("database", database),
-        ("remote", remote),
+        (
+            "remote",
+            remote + if settings.proxy { ", through the proxy" } else { "" },
+        ),
         ("direction", direction),
         ("filter", or_dash(settings.filter.as_ref())),
         ("state", state),

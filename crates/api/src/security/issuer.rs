@@ -25,10 +25,10 @@ pub struct IssuerSettings {
     /// The URL of the key set, or of an OpenID discovery document. The cluster fetches the keys, and keeps them current.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys_url: Option<String>,
-    /// The claims in which to look for `audience`, by default `aud`. Write a nested claim with dots, as in `realm_access.roles`.
+    /// The claims in which to look for `audience`, by default `aud`. If a token has `aud`, that must contain `audience` too.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub audience_from: Vec<String>,
-    /// The claims that contain roles; by default `roles`.
+    /// The claims that contain roles; by default `roles`. Write a nested claim with dots, as in `realm_access.roles`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub roles_from: Vec<String>,
     /// Whether a claim that is one string may contain several roles, separated by spaces.
@@ -61,12 +61,15 @@ pub struct IssuerSettings {
     /// Whether `login_url` may use plain HTTP to another machine.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub login_insecure: bool,
-    /// Whether the login service also checks user names without an issuer's prefix. Only one issuer can have this setting.
+    /// Whether the login service also checks user names without an issuer's prefix. Only one issuer can have this setting, and none
+    /// with a tenant.
     ///
-    /// `true` takes it from any other issuer. A `PUT` without this field changes nothing, except that the first service of a
-    /// cluster becomes the default.
+    /// `true` takes it from any other issuer. A `PUT` without this field changes nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub login_default: Option<bool>,
+    /// For a `keys_url` or `login_url` with `http://`: whether the requests go through the proxy of the node's environment.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub proxy: bool,
     /// The users that are refused: common names of certificates, or subjects of tokens.
     ///
     /// A `PUT` without this field keeps the list, so that an older program accepts nobody by accident.

@@ -4,7 +4,7 @@
 //! ChangeGroup  kind u8 | body         1 SetPolicy: scope | flag u8 | policy if it is 1      2 Skip: filter | position
 //! policy       key_levels u8 | ack_timeout_s u32 | max_deliveries u32 | flags u8 | topic if flag 1 is set      numbers: 0 for none
 //!              | idle_timeout_s u32, if it is set                                                           flag 2: shared
-//!                                                                          flag 4: the meaning of 0.4; flag 8: that of 0.5
+//!                                                                          flag 4: the mark of 0.4; flag 8: that of 0.5
 //! ```
 
 use std::fmt;
@@ -12,7 +12,7 @@ use std::num::{NonZeroU8, NonZeroU32};
 
 use super::body::Body;
 use crate::dead_letter::LetterOwner;
-use crate::meaning::Meaning;
+use crate::feature::{DROPS_MARKS, FeatureLevel};
 use crate::position::MessagePosition;
 use crate::tenant::Qualified;
 use crate::topic::{SharedFilter, SubscriptionFilter, TopicName};
@@ -23,8 +23,8 @@ const SKIP: u8 = 2;
 
 const HAS_TOPIC: u8 = 1;
 const IS_SHARED: u8 = 2;
-const MEANS_0_4: u8 = 4;
-const MEANS_0_5: u8 = 8;
+const MARK_0_4: u8 = 4;
+const MARK_0_5: u8 = 8;
 
 /// One member that hangs stops a whole ordered group.
 const ORDERED_ACK_TIMEOUT_S: u32 = 60;
@@ -46,8 +46,17 @@ pub struct GroupPolicy {
     pub idle_timeout_s: Option<u32>,
     /// An administrator has confirmed that the readers of its dead letters may see the messages of all its groups.
     pub is_shared: bool,
-    /// Its mark. A command without one keeps that of the stored policy.
-    pub meaning: Option<Meaning>,
+    /// Only at feature level 7. There, a command without a mark keeps that of the stored policy.
+    pub mark: Option<PolicyMark>,
+}
+
+/// The version whose defaults apply to a policy, below [`DROPS_MARKS`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PolicyMark {
+    /// A group ends with its last member, and its dead letters are shared.
+    V0_4,
+    /// The present defaults.
+    V0_5,
 }
 
 /// The groups that a policy is for. Its text is `NAME` or `NAME/FILTER`.
@@ -105,6 +114,18 @@ pub enum ChangeGroup {
 }
 
 impl GroupPolicy {
+    /// The policy that has the same effect without a mark.
+    #[must_use]
+    pub fn unmarked(&self) -> Self {
+        let is_of_0_4 = self.mark == Some(PolicyMark::V0_4);
+        Self {
+            idle_timeout_s: self.idle_timeout_s.or(is_of_0_4.then_some(0)),
+            is_shared: self.is_shared || is_of_0_4,
+            mark: None,
+            ..self.clone()
+        }
+    }
+
     /// The timeout that applies, seconds.
     #[must_use]
     pub fn effective_ack_timeout_s(&self) -> Option<u32> {
@@ -115,9 +136,9 @@ impl GroupPolicy {
     /// The time for which a group outlives its members, seconds.
     #[must_use]
     pub fn effective_idle_timeout_s(&self) -> u32 {
-        let default = match self.meaning {
-            Some(Meaning::V0_4) => 0,
-            Some(Meaning::V0_5) | None => IDLE_TIMEOUT_S,
+        let default = match self.mark {
+            Some(PolicyMark::V0_4) => 0,
+            Some(PolicyMark::V0_5) | None => IDLE_TIMEOUT_S,
         };
         self.idle_timeout_s.unwrap_or(default)
     }
@@ -125,7 +146,7 @@ impl GroupPolicy {
     /// Whether a dead letter goes to a private topic if the members of another group could read it.
     #[must_use]
     pub fn guards_letters(&self) -> bool {
-        !self.is_shared && self.meaning != Some(Meaning::V0_4)
+        !self.is_shared && self.mark != Some(PolicyMark::V0_4)
     }
 
     /// The topic beneath which the groups called `name` write their dead letters.
@@ -145,12 +166,12 @@ impl GroupPolicy {
         for number in [self.ack_timeout_s, self.max_deliveries] {
             out.extend(number.map_or(0, NonZeroU32::get).to_be_bytes());
         }
-        let meaning = match self.meaning {
+        let mark = match self.mark {
             None => 0,
-            Some(Meaning::V0_4) => MEANS_0_4,
-            Some(Meaning::V0_5) => MEANS_0_5,
+            Some(PolicyMark::V0_4) => MARK_0_4,
+            Some(PolicyMark::V0_5) => MARK_0_5,
         };
-        out.push(u8::from(self.dead_letters.is_some()) * HAS_TOPIC + u8::from(self.is_shared) * IS_SHARED + meaning);
+        out.push(u8::from(self.dead_letters.is_some()) * HAS_TOPIC + u8::from(self.is_shared) * IS_SHARED + mark);
         if let Some(topic) = &self.dead_letters {
             put_field(out, topic.as_bytes());
         }
@@ -159,7 +180,7 @@ impl GroupPolicy {
 
     pub(crate) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let (key_levels, ack_timeout_s, max_deliveries) = (reader.u8()?, reader.u32()?, reader.u32()?);
-        let flags = reader.flags(HAS_TOPIC | IS_SHARED | MEANS_0_4 | MEANS_0_5)?;
+        let flags = reader.flags(HAS_TOPIC | IS_SHARED | MARK_0_4 | MARK_0_5)?;
         let topic = (flags & HAS_TOPIC != 0).then(|| reader.topic()).transpose()?;
         Ok(Self {
             key_levels: NonZeroU8::new(key_levels),
@@ -167,10 +188,10 @@ impl GroupPolicy {
             max_deliveries: NonZeroU32::new(max_deliveries),
             dead_letters: topic.as_ref().map(TopicName::detach),
             is_shared: flags & IS_SHARED != 0,
-            meaning: match flags & (MEANS_0_4 | MEANS_0_5) {
+            mark: match flags & (MARK_0_4 | MARK_0_5) {
                 0 => None,
-                MEANS_0_4 => Some(Meaning::V0_4),
-                MEANS_0_5 => Some(Meaning::V0_5),
+                MARK_0_4 => Some(PolicyMark::V0_4),
+                MARK_0_5 => Some(PolicyMark::V0_5),
                 _ => return Err(DecodeError::Flags(flags)),
             },
             idle_timeout_s: (!reader.is_at_end()).then(|| reader.u32()).transpose()?,
@@ -208,6 +229,17 @@ impl Body for ChangeGroup {
         };
         reader.finish()?;
         Ok(change)
+    }
+
+    fn lower_to(&mut self, level: FeatureLevel) {
+        // Otherwise the stored policy would keep the mark of 0.4.
+        if let Self::SetPolicy {
+            policy: Some(policy), ..
+        } = self
+            && level < DROPS_MARKS
+        {
+            policy.mark.get_or_insert(PolicyMark::V0_5);
+        }
     }
 
     fn held_bytes(&self) -> usize {

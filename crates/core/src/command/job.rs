@@ -8,6 +8,8 @@
 
 use bytes::Bytes;
 
+use crate::feature::{NAMES_PROXIES, Need};
+use crate::json::Json;
 use crate::limits::JOB_NAME_BYTES_MAX;
 use crate::wire::{DecodeError, FieldReader, put_field, put_long_field, put_option};
 
@@ -50,6 +52,15 @@ pub enum JobChange {
 }
 
 impl ChangeJob {
+    /// The need of a definition that has the setting `proxy` at `path`. Members of a lower level could not read that definition.
+    pub(super) fn need_of_proxy(&self, path: &[&str]) -> Option<Need> {
+        let JobChange::Put { definition, .. } = &self.change else {
+            return None;
+        };
+        Json::parse(definition)?.text_at(path)?;
+        Some(Need::of(NAMES_PROXIES, "the setting `proxy`"))
+    }
+
     pub(super) fn bytes(&self) -> usize {
         match &self.change {
             JobChange::Put { definition: text, .. } | JobChange::Report(_, text) => text.len(),

@@ -133,7 +133,7 @@ pub use connection::{Connect, Disconnect, Kick, Redirect};
 pub use defaults::{Defaults, SetDefaults};
 pub use entry::{Entry, EntryBuilder, Item, Items};
 pub use found::Found;
-pub use group::{ChangeGroup, GroupPolicy, PolicyScope};
+pub use group::{ChangeGroup, GroupPolicy, PolicyMark, PolicyScope};
 pub use header::Condition;
 pub use history::{ChangeHistory, EarlierValue, EraseHistory, HistoryDefinition, Revert};
 pub use job::{ChangeJob, JobChange};

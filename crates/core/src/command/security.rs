@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::body::Body;
 use super::{Condition, Operation};
-use crate::feature::{FeatureLevel, HAS_EXPLICIT_RULES, Need};
+use crate::feature::{FeatureLevel, HAS_EXPLICIT_RULES, NAMES_PROXIES, Need};
 use crate::limits::{
     FETCHED_KEYS_BYTES_MAX, ISSUER_DENIED_MAX, ISSUER_KEYS_BYTES_MAX, SECURITY_LIST_MAX, SECURITY_TEXT_BYTES_MAX,
 };
@@ -380,6 +380,9 @@ impl Body for ChangeSecurity {
     }
 
     fn need(&self) -> Option<Need> {
+        if matches!(&self.change, SecurityChange::PutIssuer { issuer, .. } if issuer.uses_proxy) {
+            return Some(Need::of(NAMES_PROXIES, "the setting `proxy`"));
+        }
         let is_literal = |rule: &Rule| matches!(rule, Rule::Topics { filter, .. } if filter.has_literals());
         let has_literal = self.change.rules().iter().any(is_literal);
         has_literal.then_some(Need::of(HAS_EXPLICIT_RULES, "a level that begins with `\\`"))

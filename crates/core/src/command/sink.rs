@@ -5,8 +5,12 @@
 //!             | count u16 and position* if bit 3
 //! ```
 
+use bytes::Bytes;
+
 use super::body::Body;
-use super::{ChangeJob, GiveUp};
+use super::{ChangeJob, GiveUp, JobChange};
+use crate::feature::{DROPS_MARKS, FeatureLevel, Need};
+use crate::json::Json;
 use crate::position::MessagePosition;
 use crate::topic::TopicFilter;
 use crate::wire::{DecodeError, FieldReader, put_count, put_field, put_position};
@@ -124,4 +128,23 @@ impl Body for ChangeSink {
     fn subject(&self) -> String {
         self.job.name.clone()
     }
+
+    fn need(&self) -> Option<Need> {
+        self.job.need_of_proxy(&["settings", "proxy"])
+    }
+
+    fn lower_to(&mut self, level: FeatureLevel) {
+        if let JobChange::Put { definition, .. } = &mut self.job.change
+            && level < DROPS_MARKS
+            && let Some(overriding) = overriding_mark(definition)
+        {
+            *definition = overriding;
+        }
+    }
+}
+
+/// `definition` for a cluster at feature level 7, with the member that overrides the [mark](crate::keyspace::job::marks) of its row.
+fn overriding_mark(definition: &[u8]) -> Option<Bytes> {
+    let patch = Json::parse(br#"{"meaning":"0.5"}"#)?;
+    Some(Json::parse(definition)?.merged(&patch).into())
 }

@@ -17,6 +17,7 @@ use bytes::Bytes;
 
 use super::body::Body;
 use super::{ChangeJob, Condition};
+use crate::feature::Need;
 use crate::sync::{BlobId, Content, DatabaseSettings, LocalKind, LocalName, Rev, RevId};
 use crate::topic::TopicName;
 use crate::wire::{DecodeError, FieldReader, put_count, put_field, put_long_field, put_option};
@@ -351,5 +352,12 @@ impl Body for ChangeSync {
 
     fn subject(&self) -> String {
         self.topic.to_string()
+    }
+
+    fn need(&self) -> Option<Need> {
+        match &self.change {
+            SyncChange::Job(job) => job.need_of_proxy(&["proxy"]),
+            _ => None,
+        }
     }
 }

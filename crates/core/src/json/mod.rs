@@ -37,6 +37,21 @@ enum Content<'a> {
     Object(Vec<Member<'a>>),
 }
 
+impl<'a> Json<'a> {
+    /// The text of the value that the names of `path` lead to. That of a string has its quotes.
+    pub(crate) fn text_at(&self, path: &[&str]) -> Option<&'a str> {
+        let Some((first, rest)) = path.split_first() else {
+            return Some(self.text);
+        };
+        let Content::Object(members) = &self.content else {
+            return None;
+        };
+        let quoted = format!("\"{first}\"");
+        let (_, value) = members.iter().rfind(|(name, _)| *name == quoted)?;
+        value.text_at(rest)
+    }
+}
+
 /// A name as it is written, with its quotes, and a value.
 type Member<'a> = (&'a str, Json<'a>);
 

@@ -116,6 +116,8 @@ pub struct Issuer {
     pub ca: Option<String>,
     /// Instead of tokens and certificates: the service that checks the passwords of its users.
     pub login: Option<LoginService>,
+    /// Whether plain HTTP to `keys_url` or to that service goes through the proxy of a node's environment.
+    pub uses_proxy: bool,
     /// The tenant of its users. Without one, its login service may name theirs.
     pub tenancy: Option<Tenancy>,
     /// The subjects or common names that are refused.
@@ -153,7 +155,7 @@ pub struct LoginService {
 /// Paths to the claims in the tokens of an issuer.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ClaimPaths {
-    /// One of these contains the audience; none: `aud`.
+    /// One of these contains the audience; none: `aud`. If a token has `aud`, that must contain it too.
     pub audience: Vec<String>,
     /// These contain roles; none: `roles`.
     pub roles: Vec<String>,

@@ -32,6 +32,7 @@ const MORE: u8 = 0b1000_0000;
 const LOGIN: u8 = 0b1;
 const FIXED_TENANT: u8 = 0b010;
 const CLAIMED_TENANT: u8 = 0b100;
+const PROXY: u8 = 0b1000;
 const BY_TOKEN: u8 = 0b01;
 const BY_CLAIMS: u8 = 0b10;
 const IN_TENANT: u8 = 0b100;
@@ -208,17 +209,18 @@ impl Issuer {
             Some(Tenancy::Fixed(_)) => FIXED_TENANT,
             Some(Tenancy::Claimed(_)) => CLAIMED_TENANT,
         };
-        tenancy | if self.login.is_some() { LOGIN } else { 0 }
+        tenancy | if self.login.is_some() { LOGIN } else { 0 } | if self.uses_proxy { PROXY } else { 0 }
     }
 
     /// Reads the second byte of flags, and their fields.
     fn decode_more(mut self, reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
-        let flags = reader.flags(LOGIN | FIXED_TENANT | CLAIMED_TENANT)?;
+        let flags = reader.flags(LOGIN | FIXED_TENANT | CLAIMED_TENANT | PROXY)?;
+        self.uses_proxy = flags & PROXY != 0;
         if flags & LOGIN != 0 {
             let (url, grace_us) = (reader.text()?, reader.u64()?);
             self.login = Some(LoginService { url, grace_us });
         }
-        self.tenancy = match flags & !LOGIN {
+        self.tenancy = match flags & !(LOGIN | PROXY) {
             0 if flags != 0 => None,
             FIXED_TENANT => Some(Tenancy::Fixed(reader.text()?.into())),
             CLAIMED_TENANT => Some(Tenancy::Claimed(reader.text()?)),
@@ -260,6 +262,7 @@ impl Issuer {
                     .ok_or(DecodeError::Flags(flags))?,
             },
             login: None,
+            uses_proxy: false,
             tenancy: None,
         };
         match flags & MORE {

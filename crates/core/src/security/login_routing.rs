@@ -14,8 +14,7 @@ const RETIRED_MAX: usize = 1_000;
 /// the oldest issuer with a service is the default.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct LoginRouting {
-    /// The name of the default issuer, and the URL of its service. They outlast the issuer: only the same service can be the default
-    /// again without being made so.
+    /// The name of the default issuer, and the URL of its service. They outlast the issuer.
     pub(crate) default: Option<(Arc<str>, String)>,
     /// Issuers that had a service, oldest first. Their clients may still send passwords.
     pub(crate) retired: Vec<Arc<str>>,
@@ -74,6 +73,13 @@ impl Directory {
             .is_some_and(|(default, _)| **default == *name)
     }
 
+    /// The name of the default issuer and its tenant, if it has one. That customer gets the passwords of everybody else.
+    #[must_use]
+    pub fn default_login_tenant(&self) -> Option<(&Arc<str>, &Arc<str>)> {
+        let (name, issuer) = self.default_login_service()?;
+        Some((name, issuer.fixed_tenant()?))
+    }
+
     /// The name of the issuer whose service may get the password of `user`, that issuer, and the user's name there.
     #[must_use]
     pub fn login_service_of<'a>(&'a self, user: &'a str) -> Option<(&'a Arc<str>, &'a Arc<Issuer>, &'a str)> {
@@ -93,7 +99,8 @@ impl Directory {
 
     /// The routing once the issuer `name` has the service at `url`, or none. `None` if it has no service before or after.
     ///
-    /// Without `is_default`, a service stays what it is, and only the first one of a cluster becomes the default.
+    /// Without `is_default`, a service stays what it is, and the first one of a cluster becomes the default. Only the commands of
+    /// version 0.6 omit it for a service that is not the default.
     pub(crate) fn login_routing_with(
         &self,
         name: &Arc<str>,

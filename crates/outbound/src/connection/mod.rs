@@ -1,17 +1,16 @@
 //! TLS and HTTP/1.1 to another server, over the network of the node's components. Redirects are not followed: a node connects only to the hosts
-//! that an administrator has named.
+//! that an administrator has named. So plain HTTP, which a proxy can read and answer, uses one only if its definition says so. With TLS,
+//! the environment decides. A route that fails is never replaced by the other.
 //!
 //! | file | responsibility |
 //! |---|---|
 //! | this one | HTTP |
 //! | `dial` | the choice of an address, and TLS |
 //! | `proxy` | the HTTP proxy of the environment |
-//! | `route` | the choice between that proxy and a direct connection |
 //! | `traffic` | tells a stalled connection from a slow one |
 
 pub(crate) mod dial;
 mod proxy;
-mod route;
 mod traffic;
 
 use std::io;
@@ -24,7 +23,6 @@ use axum::extract::Request;
 use axum::http::header::{HOST, RETRY_AFTER};
 use axum::http::{HeaderMap, HeaderValue};
 use axum::response::Response;
-use banyan_api::sink::Route;
 use banyan_api::url::RemoteUrl;
 use banyan_runtime::blocking;
 use banyan_runtime::net::BoxStream;
@@ -37,7 +35,6 @@ use tokio_util::task::AbortOnDropHandle;
 
 use self::dial::Tls;
 use self::proxy::{Forwarding, HttpProxy};
-pub(crate) use self::route::{KeptRoute, KeptRoutes};
 pub(crate) use self::traffic::{Traffic, transfer_time};
 
 /// A connection that was unused for longer is not used again. Common servers close theirs after 2 to 5 s, which could cross a request.
@@ -52,7 +49,6 @@ pub(crate) struct Connector {
     tls: Option<Tls>,
     proxy: Option<HttpProxy>,
     traffic: Option<Traffic>,
-    kept: KeptRoute,
 }
 
 /// The authorities that certify a server.
@@ -104,8 +100,6 @@ pub(crate) enum ConnectError {
 pub(crate) struct Connection {
     host: HeaderValue,
     forwarding: Option<Forwarding>,
-    route: Route,
-    kept: KeptRoute,
     sender: SendRequest<Body>,
     _driver: AbortOnDropHandle<hyper::Result<()>>,
 }
@@ -130,21 +124,27 @@ impl<'a> Ca<'a> {
 }
 
 impl Connector {
-    /// Reads the trusted authorities, and the proxy of the environment.
-    pub(crate) fn new(node: &NodeHandle, url: RemoteUrl, ca: Ca<'_>, kept: KeptRoute) -> Result<Self, ConnectError> {
+    /// Reads the trusted authorities, and the proxy of the environment. `names_proxy` is the setting `proxy` of the definition.
+    pub(crate) fn new(node: &NodeHandle, url: RemoteUrl, ca: Ca<'_>, names_proxy: bool) -> Result<Self, ConnectError> {
+        let proxy = match url.has_tls || names_proxy {
+            true => HttpProxy::of(&url)?,
+            false => None,
+        };
+        if names_proxy && proxy.is_none() {
+            return Err(ConnectError::Explained(format!(
+                "the environment of node {} has no proxy for this host; check `http_proxy` and `no_proxy`, or set `proxy` to false",
+                node.id()
+            )));
+        }
         Ok(Self {
             node: Arc::clone(node),
             tls: url
                 .has_tls
                 .then(|| Tls::new(ca.trust(Trust::Host)?, &url.host))
                 .transpose()?,
-            proxy: match kept.get() {
-                Some(Route::Direct) => None,
-                Some(Route::Proxy) | None => HttpProxy::of(&url)?,
-            },
+            proxy,
             traffic: None,
             url,
-            kept,
         })
     }
 
@@ -154,67 +154,43 @@ impl Connector {
         Self { traffic, ..self }
     }
 
-    /// Opens a connection on the kept route, or else on the first that works.
+    /// Opens a connection.
     pub(crate) async fn connect(&self, permitted: &Remotes) -> Result<Connection, ConnectError> {
-        let open = |route| self.open(route, permitted);
-        let (mut stream, mut route) = match self.kept.get().or(self.proxy.is_none().then_some(Route::Direct)) {
-            Some(route) => (open(route).await?, route),
-            None => route::first_open(self.url.has_tls, open).await?,
-        };
-        // A proxy that forwards plain requests has not reached the server yet.
-        if route == Route::Direct || self.url.has_tls {
-            if self.kept.get().is_none() && route == Route::Direct && self.proxy.is_some() && self.url.has_tls {
-                tracing::warn!(host = %self.url.host, "proxy does not reach the host; connecting directly from now on");
-            }
-            self.kept.keep(route);
-        }
-        // Another connection may have been first.
-        if let Some(kept) = self.kept.get().filter(|kept| *kept != route) {
-            (stream, route) = (open(kept).await?, kept);
-        }
+        let mut stream = self.open(permitted).await?;
         if let Some(traffic) = &self.traffic {
             stream = traffic.watch(stream);
         }
         let (sender, driver) = http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
-        let proxy = self.proxy.as_ref().filter(|_| route == Route::Proxy);
         Ok(Connection {
             host: self.url.authority.parse().map_err(io::Error::other)?,
-            forwarding: proxy.and_then(|proxy| proxy.forwarding(&self.url)),
-            route,
-            kept: self.kept.clone(),
+            forwarding: self.proxy.as_ref().and_then(|proxy| proxy.forwarding(&self.url)),
             sender,
             _driver: AbortOnDropHandle::new(tokio::spawn(driver)),
         })
     }
 
-    async fn open(&self, route: Route, permitted: &Remotes) -> Result<BoxStream, ConnectError> {
+    async fn open(&self, permitted: &Remotes) -> Result<BoxStream, ConnectError> {
         let (node, RemoteUrl { host, port, .. }) = (&self.node, &self.url);
         let secure = async |stream| match &self.tls {
             Some(tls) => tls.secure(stream).await.map(BoxStream::new),
             None => Ok(stream),
         };
-        match (route, &self.proxy) {
-            (Route::Direct, _) => dial::dial(node, host, *port, Some(permitted), secure).await,
-            (Route::Proxy, Some(proxy)) => {
-                dial::in_time(async { secure(proxy.open(node, &self.url, permitted).await?).await }).await
-            }
-            (Route::Proxy, None) => Err(ConnectError::Explained(format!(
-                "the environment of node {} has no proxy for this host; check its variables",
-                node.id()
-            ))),
+        if let Some(proxy) = &self.proxy {
+            return dial::in_time(async { secure(proxy.open(node, &self.url, permitted).await?).await }).await;
+        }
+        match dial::dial(node, host, *port, Some(permitted), secure).await {
+            Err(ConnectError::Other(cause)) if proxy::named_for(&self.url).is_some() => Err(ConnectError::Other(
+                format!("{cause} (plain HTTP uses the proxy of the node only with the setting `proxy`)"),
+            )),
+            opened => opened,
         }
     }
 }
 
-/// Whether the environment names a proxy for `url`.
-pub(crate) fn has_proxy(url: &RemoteUrl) -> bool {
-    proxy::named_for(url).is_some()
-}
-
 impl Connection {
-    /// Whether a further request can be sent; `false` if the server has closed the connection, or its route has not worked yet.
+    /// Whether a further request can be sent; `false` if the server has closed the connection.
     pub(crate) async fn is_ready(&mut self) -> bool {
-        self.kept.get() == Some(self.route) && self.sender.ready().await.is_ok()
+        self.sender.ready().await.is_ok()
     }
 
     /// The body of the response can be read while the connection is held.
@@ -225,10 +201,6 @@ impl Connection {
             .for_each(|forwarding| forwarding.address(&mut request));
         self.sender.ready().await?;
         let response = self.sender.send_request(request).await?;
-        // Any other status may be the proxy's own.
-        if response.status().is_success() {
-            self.kept.keep(self.route);
-        }
         Ok(response.map(Body::new))
     }
 

@@ -27,7 +27,8 @@ const LOOKUP_TIME: Duration = Duration::from_secs(1);
 const HEAD_BYTES_MAX: usize = 16 * 1024;
 
 pub(super) struct HttpProxy {
-    named: Proxy,
+    /// The proxy, its variable and the way around it, for errors.
+    name: String,
     server: RemoteUrl,
     tls: Option<Tls>,
     authorization: Option<String>,
@@ -47,10 +48,14 @@ impl HttpProxy {
         let Some(named) = named_for(target) else {
             return Ok(None);
         };
+        let name = match target.has_tls {
+            true => named.to_string(),
+            false => format!("through {}; to connect directly, set `proxy` to false", named.name()),
+        };
         let (scheme, rest) = named.url.split_once("://").unwrap_or(("http", &named.url));
         let (login, address) = rest.rsplit_once('@').unwrap_or(("", rest));
         let server = RemoteUrl::parse_document(&format!("{scheme}://{address}"));
-        let server = server.map_err(|_| failed(&named, "write a proxy such as http://proxy.example:3128"))?;
+        let server = server.map_err(|_| failed(&name, "write a proxy such as http://proxy.example:3128"))?;
         let colon = if login.contains(':') { "" } else { ":" };
         let decoded = Vec::from_iter(percent_decode_str(login).chain(colon.bytes()));
         Ok(Some(Self {
@@ -60,7 +65,7 @@ impl HttpProxy {
                 .transpose()?,
             authorization: (!login.is_empty()).then(|| format!("Basic {}", encode_base64(&decoded))),
             server,
-            named,
+            name,
         }))
     }
 
@@ -93,9 +98,9 @@ impl HttpProxy {
             .await
             .map_err(|error| match error {
                 ConnectError::Tls(cause) | ConnectError::Explained(cause) | ConnectError::Other(cause) => {
-                    failed(&self.named, cause)
+                    failed(&self.name, cause)
                 }
-                ConnectError::NotPermitted => failed(&self.named, "it has no address"),
+                ConnectError::NotPermitted => failed(&self.name, "it has no address"),
             })
     }
 
@@ -128,7 +133,7 @@ impl HttpProxy {
     /// `None` if the requests to `target` pass through a tunnel.
     pub(super) fn forwarding(&self, target: &RemoteUrl) -> Option<Forwarding> {
         (!target.has_tls).then(|| Forwarding {
-            name: self.named.to_string(),
+            name: self.name.clone(),
             origin: format!("http://{}", target.authority),
             authorization: self.authorization.as_ref().and_then(|value| value.parse().ok()),
         })
@@ -152,6 +157,6 @@ pub(super) fn named_for(target: &RemoteUrl) -> Option<Proxy> {
     Proxy::of(&format!("{scheme}://{}:{}/", target.host, target.port)).filter(|_| !simulation::is_active())
 }
 
-fn failed(proxy: &Proxy, cause: impl Display) -> ConnectError {
+fn failed(proxy: &str, cause: impl Display) -> ConnectError {
     ConnectError::Explained(format!("{cause}, {proxy}"))
 }

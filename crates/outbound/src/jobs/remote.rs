@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{JobError, JobParts, Result};
-use crate::connection::{ConnectError, Connection, Connector, KeptRoute};
+use crate::connection::{ConnectError, Connection, Connector};
 
 /// A connection that was unused for longer is not used again: a router may have forgotten it.
 const IDLE_TIME_MAX: Duration = Duration::from_secs(25);
@@ -27,10 +27,10 @@ pub(super) struct Remote {
 
 impl Remote {
     /// Reads the trusted authorities, so each attempt of a job has the current ones.
-    pub(super) fn new(parts: &Arc<JobParts>, url: RemoteUrl, secret: Option<&[u8]>, route: KeptRoute) -> Result<Self> {
+    pub(super) fn new(parts: &Arc<JobParts>, url: RemoteUrl, secret: Option<&[u8]>, names_proxy: bool) -> Result<Self> {
         Ok(Self {
             parts: Arc::clone(parts),
-            connector: Connector::new(&parts.node, url, parts.outlets.permitted.authorities(None), route)?,
+            connector: Connector::new(&parts.node, url, parts.outlets.permitted.authorities(None), names_proxy)?,
             authorization: secret.map(HeaderValue::from_bytes).transpose().map_err(JobError::new)?,
             idle: Mutex::default(),
         })

@@ -5,7 +5,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use banyan_api::job::{FlowProgress, JobDirection, JobProgress, JobSettings, JobState};
-use banyan_api::sink::Route;
 use banyan_api::url::RemoteUrl;
 use banyan_runtime::backoff::Backoff;
 use banyan_service::jobs::sync_jobs::{SyncKind, SyncReport};
@@ -17,7 +16,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use super::flow::Flow;
 use super::side::Side;
 use super::{JobError, JobParts, Result, excerpt};
-use crate::connection::{KeptRoute, of_cluster};
+use crate::connection::of_cluster;
 use crate::frame::Retries;
 
 /// Waits after errors.
@@ -37,7 +36,6 @@ pub(super) struct SyncRunner {
     pub(super) job: Assignment<SyncKind>,
     pub(super) settings: JobSettings,
     report: Mutex<SyncReport>,
-    route: KeptRoute,
     /// The directions that have not completed a batch in this attempt. The last error is shown until then.
     unproven: Mutex<Vec<JobDirection>>,
     /// Whether this attempt has copied a revision or advanced a checkpoint.
@@ -49,8 +47,6 @@ pub(super) struct SyncRunner {
 pub(crate) async fn run(parts: Arc<JobParts>, job: Assignment<SyncKind>) {
     let (settings, report) = SyncKind::shown(&job.row);
     let runner = SyncRunner {
-        // Version 0.4 used no proxy.
-        route: KeptRoute::new(job.row.is_of_0_4.then_some(Route::Direct)),
         parts,
         job,
         settings,
@@ -189,7 +185,7 @@ impl SyncRunner {
         let secret = snapshot.job_secret(&self.job.name).map_err(JobError::new)?;
         drop(snapshot);
         let url = RemoteUrl::parse(&self.settings.remote).map_err(JobError::new)?;
-        Side::other(&self.parts, url, secret.as_deref(), self.route.clone()).await
+        Side::other(&self.parts, url, secret.as_deref(), self.settings.proxy).await
     }
 
     async fn keep_comparing(&self, own: &Side, other: &Side) -> ! {

@@ -19,7 +19,6 @@ use tokio::time::Instant;
 
 use super::remote::Remote;
 use super::{JobError, JobParts, Result, excerpt};
-use crate::connection::KeptRoute;
 use crate::connection::retry_after;
 use crate::spool::{Folder, Patience, Spool, SpoolError};
 
@@ -100,13 +99,13 @@ impl Side {
         parts: &Arc<JobParts>,
         url: RemoteUrl,
         secret: Option<&[u8]>,
-        route: KeptRoute,
+        names_proxy: bool,
     ) -> Result<Self> {
         let mut side = Self {
             parts: Arc::clone(parts),
             path: url.path.clone(),
             label: url.authority.clone(),
-            server: Server::Other(Remote::new(parts, url, secret, route)?.into()),
+            server: Server::Other(Remote::new(parts, url, secret, names_proxy)?.into()),
             is_banyan: false,
             instance: None,
         };

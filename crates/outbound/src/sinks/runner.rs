@@ -32,8 +32,7 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_sec
 const LINGER: Duration = Duration::from_millis(20);
 /// Interval at which a sink without items moves its offset past the changes of other topics.
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
-/// Interval at which a sink compares its offset with that of its table, which may have been restored, or looks for
-/// the route to its webhook.
+/// Interval at which a sink compares its offset with that of its table, which may have been restored.
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) type Result<T> = std::result::Result<T, TargetError>;
@@ -44,7 +43,6 @@ pub(crate) async fn run(parts: Arc<JobParts>, mut job: Assignment<SinkKind>) {
     let Ok(definition) = SinkKind::definition(&job.row) else {
         return;
     };
-    let definition = definition.effective(job.node.snapshot().sinks().get(&job.name));
     loop {
         run_until_overtaken(&parts, &job, &definition).await;
         settle(&mut job).await;
@@ -166,7 +164,6 @@ impl SinkRunner<'_> {
 
     /// Sends `batch`, or what the target must get first. Returns whether more items are ready.
     async fn send_batch(&mut self, batch: &Batch) -> Result<bool> {
-        self.find_route().await;
         if self.send_owed_gap().await? || self.replace_refused(batch).await? || self.expire_events(batch).await? {
             return Ok(true);
         }
@@ -208,17 +205,6 @@ impl SinkRunner<'_> {
             self.reporter.store_soon().await;
         }
         Ok(self.refill_table(batch) || batch.has_more)
-    }
-
-    /// Finds the route of a webhook before it has items, because it may be down by then.
-    async fn find_route(&mut self) {
-        if let Some(target) = self.target.as_mut().filter(|_| Instant::now() >= self.probe_at)
-            && target.find_route().await
-        {
-            self.reporter.with(|report| report.progress.route = target.route());
-            self.reporter.store().await;
-            self.probe_at = Instant::now() + PROBE_INTERVAL;
-        }
     }
 
     /// Advances the time of expiry if `batch` is for a table, and has an event that has expired. Returns whether the sink must read again.
@@ -428,7 +414,6 @@ impl SinkRunner<'_> {
         if let Some(at_us) = target.loop_at_us() {
             self.reporter.with(|report| report.progress.loop_at = Some(at_us));
         }
-        self.reporter.with(|report| report.progress.route = target.route());
         let (refused_through, end) = (target.refused_through(), target.take_end());
         if self
             .reporter

@@ -198,10 +198,7 @@ impl SinkRunner<'_> {
         self.failure_count = 0;
         let owner = LetterOwner::Sink(self.job.name.clone());
         let subtree = owner.subtree(self.definition.settings.dead_letters.as_deref());
-        let has_dead_letters = self.definition.settings.writes_letters();
-        let dead_letter = TopicName::parse(&format!("{subtree}/{}", key.position()))
-            .ok()
-            .filter(|_| has_dead_letters);
+        let dead_letter = TopicName::parse(&format!("{subtree}/{}", key.position())).ok();
         let message_count = u64::from(item.message().is_some());
         let refused_count = dead_letter.as_ref().map_or(message_count, |_| 0);
         let change = |report: &mut SinkReport| {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use banyan_api::sink::{Route, SinkCredential};
+use banyan_api::sink::SinkCredential;
 use banyan_api::url::BrokerUrl;
 use banyan_runtime::net::tls::remotes::Trust;
 use banyan_service::jobs::local_node::NodeHandle;
@@ -71,7 +71,7 @@ pub struct Target {
 }
 
 impl Target {
-    /// The target of the sink `name`, with its [effective](SinkDefinition::effective) `definition` and the `secrets` that it names.
+    /// The target of the sink `name`, with its `definition` and the `secrets` that it names.
     ///
     /// # Errors
     /// A setting is invalid; the text says what to write.
@@ -110,35 +110,18 @@ impl Target {
         Ok(Self { kind, secrets })
     }
 
-    /// Sends an empty batch. Returns the route of a webhook.
+    /// Sends an empty batch.
     ///
     /// # Errors
     /// The target has not accepted it; the text says what to do.
-    pub async fn try_once(mut self) -> Result<Option<Route>, String> {
+    pub async fn try_once(mut self) -> Result<(), String> {
         if let Kind::Broker(broker) = &mut self.kind {
             let tried = tokio::time::timeout(TRIAL_TIME, Box::pin(broker.try_once())).await;
             let tried = tried.unwrap_or_else(|_| Err(TargetError::silent(TRIAL_TIME).text));
-            return tried.map(|()| None).map_err(|error| self.secrets.hide_in(error));
+            return tried.map_err(|error| self.secrets.hide_in(error));
         }
         let sent = self.send_until(sleep(TRIAL_TIME), ItemKey::default(), &[]).await;
-        sent.map(|_| self.route()).map_err(|error| error.text)
-    }
-
-    /// The route of a webhook, once one has worked.
-    pub(super) fn route(&self) -> Option<Route> {
-        match &self.kind {
-            Kind::Webhook(webhook) => webhook.route.get(),
-            Kind::Table(_) | Kind::Broker(_) => None,
-        }
-    }
-
-    /// Looks for the route of a webhook that lacks one, without sending anything. Returns whether it has looked.
-    pub(super) async fn find_route(&mut self) -> bool {
-        match &mut self.kind {
-            Kind::Webhook(webhook) if webhook.lacks_route() => Box::pin(webhook.find_route()).await,
-            _ => return false,
-        }
-        true
+        sent.map(drop).map_err(|error| error.text)
     }
 
     /// Whether the target stores the key of its last item, which an empty batch compares.

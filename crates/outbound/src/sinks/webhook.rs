@@ -19,7 +19,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::Permitted;
 use super::target::{Blame, TargetError};
-use crate::connection::{Connection, Connector, IDLE_TIME_MAX, KeptRoute, Traffic, excerpt, has_proxy, retry_after};
+use crate::connection::{Connection, Connector, IDLE_TIME_MAX, Traffic, excerpt, retry_after};
 use crate::signature::{SigningKey, sign};
 
 /// The most of a response that is read, bytes.
@@ -61,7 +61,7 @@ pub(super) struct Webhook {
     secrets: Secrets,
     ca: Option<String>,
     is_single: bool,
-    pub(super) route: KeptRoute,
+    names_proxy: bool,
     pub(super) traffic: Traffic,
     /// Kept until an error, so that a retry reads the trusted authorities again.
     connector: Option<Connector>,
@@ -109,40 +109,16 @@ impl Webhook {
             secrets: secrets.clone(),
             ca: definition.settings.ca.clone(),
             is_single: definition.settings.single,
-            route: KeptRoute::new(definition.route),
+            names_proxy: definition.route == Some(Route::Proxy),
             traffic: Traffic::default(),
             connector: None,
             idle: None,
         })
     }
 
-    /// Whether both routes are possible, and none has worked yet.
-    pub(super) fn lacks_route(&self) -> bool {
-        self.route.get().is_none() && has_proxy(&self.url)
-    }
-
-    /// Connects without a request.
-    pub(super) async fn find_route(&mut self) {
-        let _reported_with_the_next_batch = self.connect().await;
-    }
-
-    /// Adds the way to change a route that fails, if there is another.
-    fn with_route(&self, mut error: TargetError) -> TargetError {
-        error.text += match self.route.get() {
-            Some(Route::Direct) if has_proxy(&self.url) => {
-                ". The sink keeps its direct route; to change that, run `sink run NAME --route proxy`"
-            }
-            Some(Route::Proxy) => {
-                ". The sink keeps its route through the proxy; to change that, run `sink run NAME --route direct`"
-            }
-            Some(Route::Direct) | None => "",
-        };
-        error
-    }
-
     pub(super) async fn send(&mut self, items: &[Item]) -> Result<(), TargetError> {
-        let (request, connection) = (self.request(items)?, self.connect().await);
-        let mut connection = connection.map_err(|error| self.with_route(error))?;
+        let request = self.request(items)?;
+        let mut connection = self.connect().await?;
         let response = connection
             .send(request)
             .await
@@ -152,7 +128,6 @@ impl Webhook {
         let proxy = connection
             .proxy()
             .filter(|_| matches!(head.status.as_u16(), 403 | 407 | 502..=504));
-        let may_be_of_proxy = proxy.is_some();
         let (proxy, mut text) = (
             proxy
                 .map(|proxy| format!(". The request went {proxy}"))
@@ -169,7 +144,7 @@ impl Webhook {
         let text = self.secrets.hide_in(String::from_utf8_lossy(&text).into_owned());
         let quoted = Some(excerpt(text.trim())).filter(|text| !text.is_empty() && !text.starts_with('<'));
         let quoted = quoted.map(|text| format!(" ({text})")).unwrap_or_default();
-        let error = TargetError {
+        Err(TargetError {
             text: format!(
                 "the webhook answers {}{quoted}; {}{proxy}",
                 head.status,
@@ -181,8 +156,7 @@ impl Webhook {
                 Blame::Unknown
             },
             retry_after: retry_after(&head.headers, &self.node),
-        };
-        Err(if may_be_of_proxy { self.with_route(error) } else { error })
+        })
     }
 
     async fn connect(&mut self) -> Result<Connection, TargetError> {
@@ -197,7 +171,7 @@ impl Webhook {
                 &self.node,
                 self.url.clone(),
                 self.permitted.authorities(self.ca.as_deref()),
-                self.route.clone(),
+                self.names_proxy,
             )
             .map(|connector| connector.watched_by(&self.traffic))
         };

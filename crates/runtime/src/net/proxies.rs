@@ -38,6 +38,13 @@ impl Proxy {
         (!url.to_ascii_lowercase().starts_with("socks")).then_some(Self { url, variable })
     }
 
+    /// Its address without credentials, and its variable.
+    #[must_use]
+    pub fn name(&self) -> String {
+        let address = self.url.rsplit('@').next().unwrap_or_default();
+        format!("the proxy {address} of `{}`", self.variable)
+    }
+
     /// The proxy for ureq. Plain HTTP uses a tunnel too, so a refusal by the proxy cannot be taken for an answer of the server.
     ///
     /// # Errors
@@ -58,11 +65,10 @@ impl Proxy {
 /// Names the proxy and its variable, without credentials.
 impl std::fmt::Display for Proxy {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let address = self.url.rsplit('@').next().unwrap_or_default();
         write!(
             f,
-            "through the proxy {address} of `{}`; to connect directly, add the host to `no_proxy`",
-            self.variable
+            "through {}; to connect directly, add the host to `no_proxy`",
+            self.name()
         )
     }
 }

@@ -15,7 +15,6 @@ use ureq::Agent;
 
 use super::span::{Span, export_request};
 use crate::log_limit::LogLimit;
-use crate::net::proxies::Proxy;
 
 /// Largest number of operations in the queue.
 const QUEUE_MAX: usize = 4_096;
@@ -37,23 +36,13 @@ impl Exporter {
     pub(super) fn start(endpoint: &str, node_id: u64) -> std::io::Result<Self> {
         let (queue, waiting) = sync_channel(QUEUE_MAX);
         let dropped = Arc::new(AtomicU64::new(0));
-        let proxy = Proxy::of(endpoint);
-        let parsed = proxy.as_ref().and_then(|proxy| {
-            proxy
-                .tunnel()
-                .inspect_err(|error| tracing::warn!(%error, "cannot send spans {proxy}"))
-                .ok()
-        });
         let sender = Sender {
-            route: proxy
-                .filter(|_| parsed.is_some())
-                .map(|proxy| format!(" {proxy}"))
-                .unwrap_or_default(),
             url: format!("{}/v1/traces", endpoint.trim_end_matches('/')),
             node_id,
             agent: Agent::config_builder()
                 .timeout_global(Some(TIMEOUT))
-                .proxy(parsed)
+                // ureq would take one from the environment, and plain HTTP goes directly.
+                .proxy(None)
                 .max_redirects(0)
                 .build()
                 .into(),
@@ -75,8 +64,6 @@ impl Exporter {
 }
 
 struct Sender {
-    /// The end of a log message that names the proxy; empty without one.
-    route: String,
     url: String,
     node_id: u64,
     agent: Agent,
@@ -104,7 +91,7 @@ impl Sender {
             Err(error) => {
                 if self.failures.pass().is_some() {
                     let (url, spans) = (&self.url, spans.len());
-                    tracing::warn!(%url, spans, dropped, %error, "spans dropped: cannot send them to the collector{}", self.route);
+                    tracing::warn!(%url, spans, dropped, %error, "spans dropped: cannot send them to the collector");
                 }
             }
         }

@@ -32,8 +32,8 @@ const LATE_TIME_MAX: Duration = Duration::from_secs(55);
 /// The response of a login service: `None` if it refuses the login. The error is a text for operators, without the password.
 pub type ServiceResponse = Result<Option<LoginAnswer>, String>;
 
-/// Posts a login to a URL. The caller limits the time.
-pub type CallService = Box<dyn Fn(String, LoginRequest) -> BoxFuture<'static, ServiceResponse> + Send + Sync>;
+/// Posts a login to a URL, with the setting `proxy` of its issuer. The caller limits the time.
+pub type CallService = Box<dyn Fn(String, bool, LoginRequest) -> BoxFuture<'static, ServiceResponse> + Send + Sync>;
 
 pub(super) type Outcome = Result<Arc<Answer>, LoginError>;
 type Running = BTreeMap<(Key, Fingerprint, IpAddr), Shared<BoxFuture<'static, Outcome>>>;
@@ -75,7 +75,11 @@ impl Calls {
 
     fn begin(&self, addressee: Addressee<'_>) -> BoxFuture<'static, ServiceResponse> {
         match self.call.get().and_then(Weak::upgrade) {
-            Some(call) => call(addressee.service.url.clone(), addressee.request()),
+            Some(call) => call(
+                addressee.service.url.clone(),
+                addressee.issuer.uses_proxy,
+                addressee.request(),
+            ),
             None => std::future::ready(Err("the node is starting or stopping".to_owned())).boxed(),
         }
     }

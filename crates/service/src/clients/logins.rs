@@ -155,6 +155,7 @@ impl Logins {
     pub fn call_services(&self, call: CallService) -> impl Future<Output = !> + use<> {
         let call = Arc::new(call);
         let services = self.authenticator.services().clone();
+        let rules = self.authenticator.rules().clone();
         let alarms = self.alarms.clone();
         let node_id = self.replica.node_id();
         let replica = Arc::clone(&self.replica);
@@ -165,6 +166,11 @@ impl Logins {
                 tokio::time::sleep(PASSWORDS_INTERVAL).await;
                 let lacks_secret = |name: &str| matches!(replica.snapshot().login_secret(name), Ok(None));
                 alarms.set(AlarmKind::LoginService, node_id, services.failures(lacks_secret));
+                let directory = rules.directory();
+                let of_tenant = directory.default_login_tenant().filter(|_| replica.is_leader());
+                let detail = of_tenant
+                    .map(|(name, _)| format!("the issuer {name} has a tenant, and is the default login service"));
+                alarms.set(AlarmKind::LoginDefault, node_id, detail);
             }
         }
     }

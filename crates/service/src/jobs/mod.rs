@@ -14,13 +14,11 @@
 //! | `scheduler` | the node of each job, and its alarms |
 //! | [`local_node`] | the part of a node that jobs use |
 //! | [`links`], `link_name` | the sinks and sources that share a connection to a broker |
-//! | [`meanings`] | the version whose rules apply to a sink or a policy |
 
 pub mod alerts;
 pub(crate) mod link_name;
 pub mod links;
 pub mod local_node;
-pub mod meanings;
 pub(crate) mod scheduler;
 pub mod sinks;
 pub mod sources;
@@ -116,12 +114,18 @@ pub trait JobKind: Sync + 'static {
         Self::complete(&job.input, ChangeJob { name, revision, change })
     }
 
+    /// The text of the definition of `job`, in the format of the highest feature level.
+    #[must_use]
+    fn definition_text(job: &Job<Self::Input>) -> Bytes {
+        job.definition.clone()
+    }
+
     /// The stored definition of `job`.
     ///
     /// # Errors
     /// This version cannot read the definition; the text is for operators. Such a job must not run.
     fn definition(job: &Job<Self::Input>) -> Result<Self::Definition, String> {
-        let definition = serde_json::from_slice(&job.definition);
+        let definition = serde_json::from_slice(&Self::definition_text(job));
         definition.map_err(|error| {
             format!(
                 "the stored settings are unreadable ({error}); {}",

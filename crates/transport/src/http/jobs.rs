@@ -15,6 +15,7 @@ use crate::http::access::Caller;
 use crate::http::extract::consistency;
 use crate::http::extract::target::{JOB_NAME, RequestTarget};
 use crate::http::respond::problem::{Answer, Failure};
+use crate::request::require_level;
 
 /// A kind of job as HTTP serves it.
 pub(crate) trait ServedKind: JobKind {
@@ -89,7 +90,9 @@ pub(super) async fn answer_put<K: ServedKind>(http: &Caller, name: &str, former_
 }
 
 pub(super) async fn commit<K: ServedKind>(http: &Caller, command: K::Command) -> Result<(), Failure> {
-    let outcome = match command.into() {
+    let operation: Operation = command.into();
+    require_level(&http.service, operation.need()).await?;
+    let outcome = match operation {
         Operation::Sync(change) => http.change_sync(*change).await?,
         other => http.write(other).await?,
     };

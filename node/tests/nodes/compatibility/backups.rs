@@ -75,6 +75,12 @@ fn the_dump_of_each_release_applies() {
         let folder = archives::unpacked(&archives::path(level, "backups"));
         let (file, port) = (folder.path().join("dump.toml"), ReservedPort::new());
         let dump = with_port(&fs::read_to_string(&file).expect("a dump"), &port);
+        // The upgrade step for this key. Only a policy needs other settings in its place.
+        let dump = dump.replace("meaning = \"0.4\"\n", "");
+        let dump = dump.replace(
+            "[policies.painters]\n",
+            "[policies.painters]\nidle_timeout_s = 0\nshared = true\n",
+        );
         fs::write(&file, &dump).expect("written");
         fs::create_dir(folder.path().join("secrets")).expect("a folder");
         for name in dump.split('"').filter(|text| text.starts_with("secrets/")) {
@@ -89,9 +95,9 @@ fn the_dump_of_each_release_applies() {
         let [mut dump, again] = [dump, again].map(|text| text.parse::<Table>().expect("TOML"));
         assert!(dump.contains_key("sinks") && dump.contains_key("users"), "{dump}");
         if level == 6 {
-            // Version 0.5 had no such key: its only login service was the default.
+            // Version 0.5 had no such key: its only login service became the default by itself.
             let issuer = dump["issuers"]["fleet"].as_table_mut().expect("an issuer");
-            issuer.insert("login_default".to_owned(), true.into());
+            issuer.insert("login_default".to_owned(), false.into());
         }
         assert_eq!(again, dump, "level {level}");
     }

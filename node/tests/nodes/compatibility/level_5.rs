@@ -27,19 +27,16 @@ pub(super) fn write(release: &Release, cluster: &Cluster) {
 }
 
 pub(super) fn check(cluster: &Cluster, level: u16) {
-    // Version 0.5 did not record the meaning of its definitions.
-    let meaning = match level {
-        5 => Some("0.4"),
-        6 => None,
-        _ => Some("0.5"),
-    };
     let sink = read(cluster, "/v1/sinks/archive");
     assert_eq!(sink["filters"][0], "meters/#");
     assert_eq!(sink["state"], "paused");
     assert_eq!(sink["waiting"], 1);
-    for shown in [sink, read(cluster, "/v1/groups/fitters")] {
-        assert_eq!(shown["meaning"].as_str(), meaning);
-    }
+    // The settings that equal the defaults of version 0.4.
+    let policy = &read(cluster, "/v1/groups/fitters")["policy"];
+    assert_eq!(
+        [policy["idle_timeout_s"] == 0, policy["shared"] == true],
+        [level == 5; 2]
+    );
     assert_eq!(read(cluster, "/v1/groups")["policies"]["fitters"]["max_deliveries"], 5);
     assert_eq!(read(cluster, "/v1/security/roles/meter")["limits"]["sessions"], 7);
 }

@@ -132,11 +132,11 @@ fn write_marked_definitions(cluster: &Cluster) {
 
 fn check_marked_definitions(cluster: &Cluster) {
     let link = read(cluster, "/v1/sinks/centre");
-    assert_eq!(link["meaning"], "0.4");
     assert_eq!(link["mqtt"]["keep_alive_s"], 20);
     assert_eq!(link["mqtt"]["resend_values"], true);
     assert_eq!(link["mqtt"]["will"]["topic"], "site/link");
-    assert_eq!(read(cluster, "/v1/groups/painters")["meaning"], "0.4");
+    let policy = json!({"max_deliveries": 3, "idle_timeout_s": 0, "shared": true});
+    assert_eq!(read(cluster, "/v1/groups/painters")["policy"], policy);
 }
 
 /// Each history has two values, and those of the first are erased.

@@ -16,7 +16,7 @@ use super::archives::{self, folder_of, pack};
 use super::clusters::{ACKNOWLEDGED, AHEAD, BEHIND, CURRENT, UNCOMMITTED, acknowledged_topic};
 use super::level_3::ADMIN;
 use super::releases::{self, Release, await_level, own_status};
-use super::{SETTINGS, contents, level_3, level_4, level_5, level_6, level_7, meanings};
+use super::{SETTINGS, contents, conversions, level_3, level_4, level_5, level_6, level_7};
 
 /// A node with these settings takes few checkpoints and purges no log, so that every entry can be replayed.
 const WHOLE_LOG: &[(&str, &str)] = &[("checkpoint_bytes", "1 GiB"), ("log_keep_bytes", "1 GiB")];
@@ -29,9 +29,9 @@ fn make() {
     three_nodes(&release);
     single_node(&release, "stopped");
     single_node(&release, "killed");
-    if meanings::LEVELS.contains(&release.level) {
+    if conversions::LEVELS.contains(&release.level) {
         let cluster = release.start(1, SETTINGS);
-        meanings::write(&cluster);
+        conversions::write(&cluster);
         assert!(cluster.stop(0).success());
         pack(&archives::path(release.level, "meanings"), &cluster.data_dir(0), &["."]);
     }

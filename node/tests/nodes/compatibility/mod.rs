@@ -13,8 +13,7 @@
 //! | [`kept`] | opens the single nodes |
 //! | [`clusters`] | opens the three killed nodes |
 //! | [`backups`] | reads the snapshots, exports and dumps |
-//! | [`definitions`] | the behaviour of the sinks, policies and jobs that a released program has stored |
-//! | [`meanings`] | the same from archives; `apply` and `dump` |
+//! | [`conversions`] | the sinks, policies and login services that an upgrade converts, or reports |
 //! | [`access`] | the mode and the rules of the previous level, after the raise |
 //! | [`levels`], [`mixed`] | clusters in which one node supports only the previous level |
 //! | [`rolling`], [`views`] | an upgrade from the previous version, node by node |
@@ -27,7 +26,7 @@ mod archives;
 mod backups;
 mod clusters;
 mod contents;
-mod definitions;
+mod conversions;
 mod kept;
 mod level_3;
 pub(crate) mod level_4;
@@ -36,7 +35,6 @@ mod level_6;
 mod level_7;
 mod levels;
 mod make;
-mod meanings;
 mod mixed;
 mod neighbours;
 mod releases;

@@ -178,7 +178,14 @@ pub(crate) fn ask(
     }
 }
 
-fn ask_at(address: SocketAddr, by: By<'_>, method: &str, path: &str, headers: &[(&str, &str)], body: &Value) -> Answer {
+pub(crate) fn ask_at(
+    address: SocketAddr,
+    by: By<'_>,
+    method: &str,
+    path: &str,
+    headers: &[(&str, &str)],
+    body: &Value,
+) -> Answer {
     ask(&Endpoint::at(address), by, method, path, headers, body)
 }
 

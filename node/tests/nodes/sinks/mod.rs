@@ -1,9 +1,10 @@
-//! Sinks with a webhook. `interop/sinks` has those with PostgreSQL, and checks the signature. `crates/outbound/tests` has
+//! Sinks with a webhook. `interop/sinks` has those with a real PostgreSQL, and checks the signature. `crates/outbound/tests` has
 //! the rules of batches, retries and refusals.
 
 mod accounting;
 mod failures;
 pub(crate) mod hook;
+mod postgres;
 mod routes;
 pub(crate) mod servers;
 mod settings;

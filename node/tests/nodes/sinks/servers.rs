@@ -1,11 +1,11 @@
-//! Mocks of the servers between a sink and its target, and of a database that takes any password.
+//! Mocks of the servers between a sink and its target, and of a database that requests a login.
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpListener, ToSocketAddrs};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::mpsc::{Receiver, channel};
 
+use parking_lot::Mutex;
 use rcgen::SanType;
 use rustls::{ServerConnection, StreamOwned};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
@@ -13,7 +13,6 @@ use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Runtime};
 use tokio_rustls::TlsAcceptor;
 
-use super::PATIENCE;
 use crate::listeners::certificates::{Authority, Identity, SERVER};
 
 /// 127.0.0.1 in a notation that the resolver accepts, and that a node does not take for its own machine. So a proxy applies to it.
@@ -35,56 +34,72 @@ pub(crate) fn certificate_of(host: &str, authority: &Authority) -> Identity {
     })
 }
 
-/// Speaks the protocol of PostgreSQL up to the password.
+/// The requests of PostgreSQL for a login.
+pub(crate) const CLEAR: &[u8] = b"R\0\0\0\x08\0\0\0\x03";
+pub(crate) const MD5: &[u8] = b"R\0\0\0\x0c\0\0\0\x05salt";
+pub(crate) const SCRAM: &[u8] = b"R\0\0\0\x17\0\0\0\x0aSCRAM-SHA-256\0\0";
+/// It accepts the user without a password, and awaits a query.
+pub(crate) const TRUST: &[u8] = b"R\0\0\0\x08\0\0\0\0S\0\0\0\x19server_encoding\0UTF8\0Z\0\0\0\x05I";
+
+/// Speaks the protocol of PostgreSQL up to the answer to its request for a login.
 pub(crate) struct Database {
     pub(crate) address: SocketAddr,
-    logins: Receiver<Option<String>>,
+    answers: Arc<Mutex<Vec<String>>>,
 }
 
 impl Database {
-    pub(crate) fn start(identity: &Identity) -> Self {
+    /// It offers TLS if it has an `identity`.
+    pub(crate) fn start(identity: Option<&Identity>, request: &'static [u8]) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let (address, config, (sender, logins)) = (listener.local_addr().unwrap(), identity.server(), channel());
+        let database = Self {
+            address: listener.local_addr().unwrap(),
+            answers: Arc::default(),
+        };
+        let (config, answers) = (identity.map(Identity::server), Arc::clone(&database.answers));
+        let serve = move |mut stream: std::net::TcpStream| {
+            // Only `SSLRequest` is so short.
+            if message(&mut stream)?.len() == 4 {
+                stream.write_all(if config.is_some() { b"S" } else { b"N" })?;
+                if let Some(config) = &config {
+                    let mut stream = StreamOwned::new(ServerConnection::new(Arc::clone(config)).unwrap(), stream);
+                    message(&mut stream)?;
+                    return request_login(&mut stream, request, &answers);
+                }
+                message(&mut stream)?;
+            }
+            request_login(&mut stream, request, &answers)
+        };
         std::thread::spawn(move || {
             for stream in listener.incoming().map_while(Result::ok) {
-                let _test_has_ended = match password_of(StreamOwned::new(
-                    ServerConnection::new(Arc::clone(&config)).unwrap(),
-                    stream,
-                )) {
-                    Ok(password) => sender.send(Some(password)),
-                    // An alert of TLS.
-                    Err(error) if error.kind() == io::ErrorKind::InvalidData => sender.send(None),
-                    Err(_) => Ok(()),
-                };
+                let _client_has_left = serve(stream);
             }
         });
-        Self { address, logins }
+        database
     }
 
-    /// The passwords of all connections since the last call, and of one after `connect`; `None` where a client refused the certificate.
-    pub(crate) fn logins(&self, connect: impl FnOnce()) -> Vec<Option<String>> {
-        let mut logins = Vec::from_iter(self.logins.try_iter());
-        connect();
-        logins.push(self.logins.recv_timeout(PATIENCE).expect("a connection"));
-        logins.dedup();
-        logins
+    /// The messages with which clients have answered since the last call.
+    pub(crate) fn take_answers(&self) -> Vec<String> {
+        std::mem::take(&mut self.answers.lock())
     }
 }
 
-fn password_of(mut stream: StreamOwned<ServerConnection, std::net::TcpStream>) -> io::Result<String> {
-    fn message(stream: &mut impl Read) -> io::Result<Vec<u8>> {
-        let mut length = [0; 4];
-        stream.read_exact(&mut length)?;
-        let mut body = vec![0; u32::from_be_bytes(length) as usize - 4];
-        stream.read_exact(&mut body).map(|()| body)
+fn message(stream: &mut impl Read) -> io::Result<Vec<u8>> {
+    let mut length = [0; 4];
+    stream.read_exact(&mut length)?;
+    let mut body = vec![0; u32::from_be_bytes(length) as usize - 4];
+    stream.read_exact(&mut body).map(|()| body)
+}
+
+fn request_login(stream: &mut (impl Read + Write), request: &[u8], answers: &Mutex<Vec<String>>) -> io::Result<()> {
+    // A client must not depend on getting the request in one piece.
+    for byte in request {
+        stream.write_all(&[*byte])?;
+        stream.flush()?;
     }
-    let _ssl_request = message(&mut stream.sock)?;
-    stream.sock.write_all(b"S")?;
-    let _startup = message(&mut stream)?;
-    // AuthenticationCleartextPassword
-    stream.write_all(b"R\0\0\0\x08\0\0\0\x03")?;
     stream.read_exact(&mut [0])?;
-    Ok(String::from_utf8_lossy(&message(&mut stream)?).replace('\0', ""))
+    let answer = String::from_utf8_lossy(&message(stream)?).replace('\0', "");
+    answers.lock().push(answer);
+    Ok(())
 }
 
 /// An HTTPS server in front of a plain one, and a proxy that opens tunnels to it.

@@ -190,7 +190,7 @@ fn of_issuer_key(key: &str, both: [&Value; 2]) -> Option<String> {
             after.is_array() && texts(after).all(|claim| texts(before).any(|former| former == claim))
         }
         "split_roles" => *before == true || *after == false,
-        "login_insecure" => *after != true,
+        "login_insecure" | "proxy" => *after != true,
         "login_default" => {
             return (*after == true).then(|| "receives the passwords of names without a prefix".to_owned());
         }

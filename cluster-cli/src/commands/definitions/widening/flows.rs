@@ -1,6 +1,5 @@
 //! Compares the places to which the cluster itself copies messages. No rule of a client limits these copies.
 
-use banyan_api::meaning::Meaning;
 use banyan_core::dead_letter::DEFAULT_ROOT;
 use banyan_core::security::{is_covered, meet};
 use banyan_core::topic::TopicFilter;
@@ -58,11 +57,10 @@ impl Comparison<'_> {
         if root != former_root {
             found.push(format!("writes dead letters to {root}"));
         }
-        let [was_of_0_4, is_of_0_4] = [before, after].map(|own| own["meaning"] == json!(Meaning::V0_4));
-        if kind == Kind::Sinks && was_of_0_4 && !is_of_0_4 {
-            found.push("writes dead letters, and reads sslmode as libpq does".to_owned());
+        if is_switched_on("proxy") {
+            found.push("sends plain HTTP through the proxy".to_owned());
         }
-        if is_switched_on("shared") || kind == Kind::Policies && is_of_0_4 && !was_of_0_4 {
+        if is_switched_on("shared") {
             found.push("lets the dead letters of several users share a subtree".to_owned());
         }
         if is_switched_on("shared_local") {

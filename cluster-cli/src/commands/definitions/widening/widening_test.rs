@@ -178,7 +178,7 @@ fn copies_widen_by_their_topics_and_their_target() {
         ["", "shared_local = true", "shares the _local documents between all users", ""],
     ]);
     check("", "policies.g", &[
-        ["", "shared = true", "lets the dead letters of several users share a subtree", ""],
+        ["shared = false", "shared = true", "lets the dead letters of several users share a subtree", ""],
     ]);
 }
 

@@ -110,6 +110,7 @@ fn details(settings: &IssuerSettings) -> Vec<String> {
     );
     lines.extend(settings.login_grace_s.map(|seconds| format!("--grace {seconds}s")));
     lines.extend(settings.login_default.map(|is| format!("--login-default {is}")));
+    lines.extend(settings.proxy.then(|| "--proxy".to_owned()));
     lines.extend(
         settings
             .audience_from

@@ -60,9 +60,12 @@ pub(crate) struct Set {
     /// Permit a --login-url without TLS on another machine, although the network can then read the passwords
     #[arg(long, requires = "login_url")]
     login_insecure: bool,
-    /// Let that service also check user names without an issuer's prefix, in place of any other. The first service of a cluster does
+    /// Let that service also check user names without an issuer's prefix, in place of any other; not with a tenant
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     login_default: Option<bool>,
+    /// For a URL with http://: send through the proxy of the node's environment, which can read the requests
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    proxy: Option<bool>,
     /// Refuse the user with this common name or subject, and end its connections; can be repeated
     #[arg(long, value_name = "NAME")]
     deny: Vec<String>,
@@ -90,7 +93,7 @@ pub(crate) struct Set {
     /// A value in these claims that stands for a --claim-role, such as the id of a group; can be repeated. ROLE= removes its values
     #[arg(long = "role-value", value_name = "ROLE=VALUE", value_parser = parse_pair)]
     role_values: Vec<(String, String)>,
-    /// A claim that may contain the audience; can be repeated. By default `aud`
+    /// A claim that may contain the audience; can be repeated. By default `aud`, which decides if a token has it
     #[arg(long, value_name = "CLAIM")]
     audience_from: Vec<String>,
     /// Let %{NAME} in rules stand for a claim; can be repeated. NAME= removes it
@@ -113,6 +116,7 @@ impl Set {
         self.change_trust(&mut settings)?;
         self.change_login(&mut settings)?;
         self.change_claims(&mut settings);
+        set(&mut settings.proxy, self.proxy.as_ref());
         if !self.deny.is_empty() || !self.allow.is_empty() {
             change_denied(
                 settings.deny.get_or_insert_default(),
@@ -198,14 +202,8 @@ impl Set {
     }
 }
 
-/// Settings by which users or other services may get more than was meant.
+/// Settings by which users may get more than was meant.
 fn risks(settings: &IssuerSettings) -> Vec<String> {
-    let by_client = settings.audience_from.iter().any(|claim| claim == "azp").then(|| {
-        "With `azp`, tokens that this client has obtained for other services are accepted too, so those \
-         services can log in as their callers. To refuse them, let the provider name the audience in `aud`, \
-         and set --audience-from aud."
-            .to_owned()
-    });
     let custom = settings
         .attributes
         .values()
@@ -217,7 +215,7 @@ fn risks(settings: &IssuerSettings) -> Vec<String> {
              lacks the permission to write it."
         )
     });
-    writable.chain(by_client).collect()
+    writable.collect()
 }
 
 fn parse_grace(text: &str) -> Result<u64, String> {

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! job     input | revision, pass, node id: u64 each | flags u8 | definition | report, to the end
-//! flags   1: paused; 2: stored by version 0.4 or an earlier one
+//! flags   1: paused; 2: stored by version 0.4 or an earlier one, only at feature level 7
 //! input   the database of a sync job, the queue of a sink, the offset of a source, or the place and counts of an alert
 //! secret  key: 0x41 | name of the sync job; value: the header `Authorization`
 //!         key: 0x41 | `sink/` | name of the sink; value: its key, token or password
@@ -14,6 +14,7 @@
 
 pub mod alert;
 pub mod fingerprints;
+pub mod marks;
 mod sink;
 mod source;
 
@@ -42,7 +43,7 @@ pub struct Job<S = TopicName> {
     pub node_id: u64,
     /// Whether the job is paused.
     pub is_paused: bool,
-    /// Whether it is marked with the [meaning](crate::meaning) of version 0.4. A change keeps the mark.
+    /// Only at feature level 7: whether it has the [mark](marks) of version 0.4. A change keeps the mark.
     pub is_of_0_4: bool,
     /// The settings, as JSON.
     pub definition: Bytes,

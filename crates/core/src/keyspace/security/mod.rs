@@ -199,6 +199,7 @@ mod tests {
         let issuer = Issuer {
             keys_url: Some("https://id.example.org/keys".to_owned()),
             splits_roles: Some(true),
+            uses_proxy: true,
             tenancy: Some(crate::security::Tenancy::Claimed("org.id".to_owned())),
             login: Some(crate::security::LoginService {
                 url: "https://app.example.org/login".to_owned(),

@@ -58,6 +58,18 @@ impl Consumers {
         }
     }
 
+    /// Replaces the marks of all sinks with [settings](Sink::unmarked_definition).
+    pub(in crate::state) fn drop_marks_of_sinks(&mut self, rows: &mut Rows) {
+        for (name, sink) in self.sinks.clone() {
+            let unmarked = Sink {
+                definition: sink.unmarked_definition(),
+                is_of_0_4: false,
+                ..sink
+            };
+            self.store_sink(rows, name, Some(unmarked));
+        }
+    }
+
     /// Lets a sink of the latest values begin a new pass.
     pub(super) fn start_sink_over(&mut self, rows: &mut Rows, name: &str) {
         if let Some(sink) = self.sinks.get(name).cloned() {

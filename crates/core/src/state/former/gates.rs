@@ -95,7 +95,7 @@ pub(in crate::state) const PLACES_PRESENCE: FeatureLevel = level(6);
 /// A large history stores its versions in partitions.
 pub(in crate::state) const PARTITIONS_HISTORIES: FeatureLevel = level(6);
 
-/// The same text of a sink, a policy or a sync job has another [meaning](crate::meaning) than at lower levels.
+/// The same text of a sink, a policy or a sync job has another meaning than at lower levels.
 pub(in crate::state) const CHANGES_MEANINGS: FeatureLevel = level(6);
 
 /// The report of a sink names its messages, and apply counts those among them that retention has dropped as rescued.
@@ -113,7 +113,7 @@ pub(in crate::state) const HAS_DEFAULT_LOGIN_SERVICE: FeatureLevel = level(7);
 /// A tenant can be suspended and removed, and a user that moves to another tenant loses its tokens.
 pub(in crate::state) const MANAGES_TENANTS: FeatureLevel = level(7);
 
-/// Sinks, policies and sync jobs are marked with their [meaning](crate::meaning).
+/// Sinks, policies and sync jobs are marked with the version whose rules apply to them.
 pub(in crate::state) const MARKS_MEANINGS: FeatureLevel = level(7);
 
 /// A value that a keep rule has written is marked, and can be withdrawn. A rule may delete a copy with its original.

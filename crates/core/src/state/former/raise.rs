@@ -1,7 +1,7 @@
 //! The migrations of a state whose feature level rises towards the floor.
 
 use super::{CHANGES_MEANINGS, MARKS_KEPT_VALUES, MARKS_MEANINGS, TELLS_COPIES_APART};
-use crate::feature::{COUNTS_DOCUMENTS, FeatureLevel, HAS_EXPLICIT_RULES};
+use crate::feature::{COUNTS_DOCUMENTS, DROPS_MARKS, FeatureLevel, HAS_EXPLICIT_RULES};
 use crate::state::{ApplyError, State};
 
 impl State {
@@ -29,6 +29,11 @@ impl State {
         }
         if has_reached(HAS_EXPLICIT_RULES) {
             self.access.convert_rules(&mut self.rows);
+        }
+        if has_reached(DROPS_MARKS) {
+            self.consumers.drop_marks_of_policies(&mut self.rows)?;
+            self.consumers.drop_marks_of_sinks(&mut self.rows);
+            self.jobs.drop_marks_of_jobs(&mut self.rows);
         }
         Ok(())
     }

@@ -109,6 +109,20 @@ impl JobState {
         }
     }
 
+    /// Removes the marks of all sync jobs. A mark has meant no proxy, which is the default for plain HTTP.
+    pub(in crate::state) fn drop_marks_of_jobs(&mut self, rows: &mut Rows) {
+        for (name, job) in self.sync_jobs.clone() {
+            self.store_job(
+                rows,
+                name,
+                Some(Job {
+                    is_of_0_4: false,
+                    ..job
+                }),
+            );
+        }
+    }
+
     fn store_job(&mut self, rows: &mut Rows, name: String, new: Option<Job>) {
         let old = self.sync_jobs.remove(&name);
         rows.replace(Table::Job.key(&[name.as_bytes()]), old.as_ref(), new.as_ref());

@@ -33,7 +33,7 @@ mod former_passwords;
 mod founding;
 mod levels;
 mod lookups;
-mod meanings;
+mod marks;
 mod members;
 mod messages;
 mod names;

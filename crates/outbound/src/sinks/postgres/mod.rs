@@ -23,7 +23,6 @@ mod url;
 
 use std::sync::Arc;
 
-use banyan_api::meaning::Meaning;
 use banyan_api::sink::SinkMode;
 use banyan_service::jobs::local_node::NodeHandle;
 use banyan_service::jobs::sinks::{Content, Item, ItemKey, SinkDefinition, TableMark};
@@ -70,10 +69,7 @@ impl Table {
         password: Option<&str>,
     ) -> Result<Self, String> {
         let settings = &definition.settings;
-        let mut url = PostgresUrl::parse(&settings.to).map_err(|advice| format!("to: {advice}"))?;
-        if settings.meaning == Some(Meaning::V0_4) && url.ssl_mode >= SslMode::Require {
-            url.ssl_mode = SslMode::VerifyFull;
-        }
+        let url = PostgresUrl::parse(&settings.to).map_err(|advice| format!("to: {advice}"))?;
         if settings.ca.is_some() && (url.ssl_mode < SslMode::Require || url.trusts_system) {
             return Err("ca: it has no effect with this sslmode or sslrootcert; omit these from the URL".to_owned());
         }

@@ -5,12 +5,12 @@ use banyan_core::state::StateSnapshot;
 
 use super::{Description, Extent, Stage, WithTenant, about};
 use crate::definitions::spelling;
+use crate::jobs::JobKind;
 use crate::jobs::alerts::{AlertKind, conflicts};
 use crate::jobs::links::{LinkName, Links};
 use crate::jobs::sinks::SinkKind;
 use crate::jobs::sources::{SourceKind, written_filters};
 use crate::jobs::sync_jobs::{self, SyncKind};
-use crate::jobs::{JobKind, meanings};
 
 pub(super) const SINKS: Description = Description {
     deletion: deletion::<SinkKind>,
@@ -20,14 +20,8 @@ pub(super) const SINKS: Description = Description {
         ))
     },
     warnings: |state, _, name| {
-        let row = state.sinks().get(name)?;
-        let definition = SinkKind::definition(row).ok()?.effective(Some(row));
-        let sink = &definition.settings;
-        let mut warnings = meanings::sink_warnings(sink, definition.route);
-        if sink.mqtt.is_some() {
-            warnings.extend(about_link(state, &LinkName::Sink(name.to_owned())));
-        }
-        Some(warnings)
+        SinkKind::definition(state.sinks().get(name)?).ok()?.settings.mqtt?;
+        Some(about_link(state, &LinkName::Sink(name.to_owned())))
     },
     with_tenant: Some(WithTenant {
         stage: Stage::BeforeValues(1),

@@ -4,14 +4,12 @@ use banyan_core::command::{
     ChangeGroup, ChangeHistory, ChangeSync, ChangeView, Condition, PolicyScope, SetDefaults, SetKeep, SetPresence,
     SetQuota, SyncChange, ViewChange,
 };
-use banyan_core::security::Mode;
 use banyan_core::state::StateSnapshot;
 use banyan_core::tenant::Qualified;
 use banyan_core::topic::TopicName;
 
 use super::{Description, Extent, Stage, WithTenant, about};
 use crate::definitions::spelling;
-use crate::jobs::meanings;
 
 pub(super) const DEFAULTS: Description = Description {
     deletion: |_, root| {
@@ -109,17 +107,7 @@ pub(super) const POLICIES: Description = Description {
         let (_, policy) = policies.find(|(own, _)| own.filter == scope.filter)?;
         Some(spelling::of_policy(scope, policy))
     },
-    warnings: |state, _, scope| {
-        let scope = PolicyScope::of(scope);
-        let mut policies = state.policies_named(scope.name);
-        let (_, policy) = policies.find(|(own, _)| own.filter == scope.filter)?;
-        let is_enforced = state.directory().mode() == Mode::Enforce;
-        Some(
-            meanings::policy_warnings(scope, policy, is_enforced)
-                .into_iter()
-                .collect(),
-        )
-    },
+    warnings: |_, _, _| None,
     with_tenant: Some(WithTenant {
         // A policy names the place of its dead letters, so it stays until they are deleted.
         stage: Stage::AfterValues(1),

@@ -5,9 +5,9 @@ use banyan_core::command::{ChangeJob, ChangeSink, JobChange, SinkHold};
 use banyan_core::keyspace::job::{Sink, SinkQueue};
 use banyan_core::state::{Definitions, Sinks, StateSnapshot};
 use banyan_runtime::metrics::Families;
+use bytes::Bytes;
 
 use super::observe::describe_in;
-use super::stored::is_since_0_5;
 use super::{SinkDefinition, SinkReport};
 use crate::jobs::link_name::LinkName;
 use crate::jobs::{JobKind, JobStatus, Scrape};
@@ -27,6 +27,7 @@ impl JobKind for SinkKind {
     const ALARMS: &[AlarmKind] = &[
         AlarmKind::SinkBehind,
         AlarmKind::SinkGap,
+        AlarmKind::SinkProxy,
         AlarmKind::LinkDisplaced,
         AlarmKind::LinkLoop,
     ];
@@ -52,6 +53,10 @@ impl JobKind for SinkKind {
         }
     }
 
+    fn definition_text(sink: &Sink) -> Bytes {
+        sink.unmarked_definition()
+    }
+
     fn link_name(name: &str) -> Option<LinkName> {
         Some(LinkName::Sink(name.to_owned()))
     }
@@ -66,12 +71,11 @@ impl JobKind for SinkKind {
     }
 
     fn refresh(report: &mut SinkReport, sink: &Sink, definition: &SinkDefinition, is_former: bool) {
-        report.was_run_by_0_5.get_or_insert_with(|| is_since_0_5(&sink.report));
         let progress = &mut report.progress;
+        progress.route = definition.route;
         if is_former {
             progress.refused = None;
             progress.displaced = None;
-            progress.route = definition.route;
             progress.loop_at = None;
             progress
                 .failing
@@ -110,7 +114,15 @@ impl JobKind for SinkKind {
             let detail = format!("the messages of the sink {name} come back, and are sent again");
             (AlarmKind::LinkLoop, detail)
         });
-        behind.into_iter().chain(gap).chain(displaced).chain(looping).collect()
+        let has_unnamed_proxy = Self::definition(sink).is_ok_and(|definition| definition.has_unnamed_proxy());
+        let proxied = has_unnamed_proxy.then(|| {
+            let detail = format!("the sink {name} sends plain HTTP through a proxy that its settings do not name");
+            (AlarmKind::SinkProxy, detail)
+        });
+        [behind, gap, displaced, looping, proxied]
+            .into_iter()
+            .flatten()
+            .collect()
     }
 
     fn is_restored(sink: &Sink) -> bool {

@@ -1,13 +1,11 @@
 //! The two texts in the row of a sink, which apply does not read.
 
 use banyan_api::counts::Counts;
-use banyan_api::meaning::Meaning;
 use banyan_api::sink::{self as api, Route, SinkCredential, SinkGap, SinkProgress, SinkSettings};
 use banyan_api::url::BrokerUrl;
 use banyan_core::delivery_outcome::{DeliveryOutcome, DropCause};
 use banyan_core::keyspace::job::Sink;
 use banyan_core::position::MessagePosition;
-use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
 use super::batch_size::BatchSize;
@@ -21,7 +19,7 @@ use crate::jobs::{JobKind, node_of};
 /// [`Sink::definition`].
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct SinkDefinition {
-    /// The settings, without credentials. They are stored without `meaning`, which has a field of its own.
+    /// The settings, without credentials.
     pub settings: SinkSettings,
     /// A random identifier. A table recognises the sink by it, also after a restore, and tells it from one of the same name in another cluster.
     pub id: String,
@@ -31,15 +29,9 @@ pub struct SinkDefinition {
     pub runs: u64,
     /// The cursor of the item that an operator has given up.
     pub skip: Option<String>,
-    /// The meaning that a request has named, or with which the sink was created. It overrides the mark of the row.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub meaning: Option<Meaning>,
-    /// The route of a webhook, if it was known when this definition was stored. Otherwise the report gets it.
+    /// The route of a webhook without TLS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub route: Option<Route>,
-    /// `SinkReport::was_run_by_0_5` when this definition was stored.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub was_run_by_0_5: bool,
     /// For a broker: a former pass has sent the deletions only up to here. MQTT has no `complete` that would replace the others.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deletions_after: Option<ItemKey>,
@@ -89,19 +81,10 @@ pub struct SinkReport {
     /// For a broker: the values that it gets again.
     #[serde(default, skip_serializing_if = "Convergence::is_empty")]
     pub convergence: Convergence,
-    /// Whether version 0.5 has run the sink. Below feature level 6 it may also have stored it, with the same bytes as 0.4. The
-    /// reports of both versions lack this field.
-    #[serde(default)]
-    pub(super) was_run_by_0_5: Option<bool>,
-}
-
-/// Whether `report` has a field that version 0.4 lacks.
-pub(super) fn is_since_0_5(report: &[u8]) -> bool {
-    #[derive(Deserialize)]
-    struct Fields {
-        passed: Option<IgnoredAny>,
-    }
-    serde_json::from_slice(report).is_ok_and(|fields: Fields| fields.passed.is_some())
+    /// Always `false`. Without this member, a node of version 0.6 would disregard the [mark](banyan_core::keyspace::job::marks) of
+    /// the sink, and verify less. It can go when the floor rises.
+    #[serde(rename = "was_run_by_0_5", skip_deserializing)]
+    pub(super) voids_mark: bool,
 }
 
 /// The facts about a table by which a sink detects that others have emptied or replaced it.
@@ -128,25 +111,10 @@ pub struct Passed {
 }
 
 impl SinkDefinition {
-    /// Adds the meaning and the route that apply to the sink with `row`, which is `None` for a new sink. The result is not for storing.
+    /// Whether an earlier version has chosen the proxy for the sink, and no administrator has decided since.
     #[must_use]
-    pub fn effective(mut self, row: Option<&Sink>) -> Self {
-        let report = row.map(|row| SinkKind::shown(row).1).unwrap_or_default();
-        if row.is_some_and(|row| row.is_of_0_4) && report.was_run_by_0_5 == Some(true) {
-            self.was_run_by_0_5 = true;
-        }
-        let of_row = match row {
-            _ if self.was_run_by_0_5 => None,
-            Some(row) => row.is_of_0_4.then_some(Meaning::V0_4),
-            None => Some(Meaning::V0_5),
-        };
-        self.settings.meaning = self.meaning.or(of_row);
-        let has_same_target =
-            |row: &Sink| SinkKind::definition(row).is_ok_and(|own| own.settings.to == self.settings.to);
-        let reported = || report.progress.route.filter(|_| row.is_some_and(has_same_target));
-        let is_direct = self.settings.meaning == Some(Meaning::V0_4) && self.settings.is_webhook();
-        self.route = self.route.or(is_direct.then_some(Route::Direct)).or_else(reported);
-        self
+    pub fn has_unnamed_proxy(&self) -> bool {
+        self.route == Some(Route::Proxy) && self.settings.proxy.is_none()
     }
 
     /// The [`deletions_after`](Self::deletions_after) if `sink` begins a new pass to the same target now.
@@ -218,9 +186,7 @@ impl SinkReport {
 
 /// A sink as the API shows it, without its waiting items, and its offset.
 pub(super) fn describe(name: &str, sink: &Sink) -> (api::Sink, SinkOffset) {
-    let (definition, mut report) = SinkKind::shown(sink);
-    let definition = definition.effective(Some(sink));
-    report.progress.route = definition.route;
+    let (definition, report) = SinkKind::shown(sink);
     let counts = report.counts(sink);
     let next_batch_items = report.size.items(definition.batch_items_max()) as u64;
     let SinkReport { progress, offset, .. } = report;

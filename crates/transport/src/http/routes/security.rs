@@ -98,6 +98,7 @@ fn accounts() -> Vec<Route> {
         .body::<UserSettings>(r#"{"roles":["gardener"],"password":"PASSWORD"}"#);
     let put_role = named("put_role", "Set a role").body::<RoleSettings>(r#"{"rules":["allow read plants/#"]}"#);
     let put_issuer = named("put_issuer", "Set an issuer of JWTs, client certificates or logins")
+        .fails(&[UpgradeIncomplete])
         .body::<IssuerSettings>(
             r#"{"issuer":"https://id.example.org","audience":"banyan",
             "keys":{"keys":[{"kty":"OKP","crv":"Ed25519","x":"PUBLIC KEY"}]}}"#,

@@ -7,7 +7,7 @@ use banyan_service::jobs::sinks::SinkKind;
 
 use super::parameters::{CONSISTENCY, LETTERS_SINCE};
 use super::{ADMIN, DELETE, GET, OPERATE, POST, PUT, Route, route};
-use crate::http::openapi::Values::{Flag, Matching, OneOf, Text};
+use crate::http::openapi::Values::{Flag, Matching, Text};
 use crate::http::openapi::{call, path, query, schema};
 use crate::http::{jobs, sinks};
 
@@ -31,14 +31,11 @@ pub(super) fn routes() -> Vec<Route> {
     .body::<SinkSettings>(r#"{"filters": ["plant/+/alarm"], "to": "https://app.example/hook", "paused": true}"#)
     .responds(201, "Created.", &[("application/json", schema::<Sink>)])
     .fails(&[InvalidFilter, TargetFailed, UpgradeIncomplete]);
-    let run = change("run_sink", "Continue a sink now, and acknowledge its gap").with(&[
-        query("from_start", Flag, "In the mode `state`: send all values again."),
-        query(
-            "route",
-            OneOf(&["direct", "proxy"]),
-            "For a webhook: its route from now on.",
-        ),
-    ]);
+    let run = change("run_sink", "Continue a sink now, and acknowledge its gap").with(&[query(
+        "from_start",
+        Flag,
+        "In the mode `state`: send all values again.",
+    )]);
     let skip = change("skip_sink_item", "Make a dead letter of the item at which a sink waits").with(&[query(
         "cursor",
         Text,

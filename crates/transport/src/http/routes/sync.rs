@@ -107,7 +107,13 @@ fn jobs() -> [Route; 5] {
     let put = of_job("put_job", "Link a database with another server")
         .body::<JobSettings>(r#"{"database": "home", "remote": "https://b.example/couch/home"}"#)
         .responds(201, "Created.", &[("application/json", schema::<Job>)])
-        .fails(&[InvalidTopic, InvalidFilter, DatabaseNotFound, TooManyJobs]);
+        .fails(&[
+            InvalidTopic,
+            InvalidFilter,
+            DatabaseNotFound,
+            TooManyJobs,
+            UpgradeIncomplete,
+        ]);
     let run = of_job("run_job", "End the wait of a job, or run it once more")
         .with(&[query("from_start", Flag, "Compare all documents again.")])
         .fails(&[JobPaused]);

@@ -8,7 +8,7 @@ use axum::http::HeaderMap;
 use axum::response::IntoResponse;
 use banyan_api::definition::Kind;
 use banyan_api::security as api;
-use banyan_api::url::RemoteUrl;
+use banyan_api::url::{PROXY_NEEDS_PLAIN_HTTP, RemoteUrl};
 use banyan_core::command::SecurityChange;
 use banyan_core::limits::ISSUER_DENIED_MAX;
 use banyan_core::security::{ClaimPaths, Directory, Issuer, Tenancy, is_name};
@@ -77,6 +77,10 @@ pub(in crate::http) fn plan(
     let claims = claims_of(&settings)?;
     let tenancy = tenancy_of(&settings, former)?;
     keys_url_of(&settings)?;
+    let url = settings.login_url.as_deref().or(settings.keys_url.as_deref());
+    if settings.proxy && !url.is_some_and(|url| RemoteUrl::parse_document(url).is_ok_and(|url| !url.has_tls)) {
+        return Err(invalid(PROXY_NEEDS_PLAIN_HTTP));
+    }
     if settings
         .deny
         .as_ref()
@@ -97,6 +101,7 @@ pub(in crate::http) fn plan(
         splits_roles: settings.split_roles,
         ca,
         login,
+        uses_proxy: settings.proxy,
         tenancy,
         denied: settings.deny.as_deref().map(names).unwrap_or_default(),
         roles: names(&settings.roles),
@@ -256,6 +261,7 @@ fn render(name: &str, issuer: &Issuer, state: &StateSnapshot) -> api::Issuer {
             login_insecure: login
                 .is_some_and(|login| RemoteUrl::parse_document(&login.url).is_ok_and(|url| url.is_exposed())),
             login_default: login.map(|_| state.directory().is_default_login_service(name)),
+            proxy: issuer.uses_proxy,
             deny: Some(names(&issuer.denied)).filter(|deny| !deny.is_empty()),
             tenant: issuer.fixed_tenant().map(ToString::to_string),
             tenant_from: issuer.tenant_claim().map(str::to_owned),

@@ -17,7 +17,6 @@ use banyan_service::clients::groups::Ages;
 use banyan_service::clients::sessions::{GroupLag, group_lags, message_at};
 use banyan_service::counts::counts;
 use banyan_service::definitions::warnings;
-use banyan_service::jobs::meanings;
 use banyan_service::jobs::sinks::dead_letters::{self, DEAD_LETTERS_MAX};
 use bytes::Bytes;
 
@@ -59,10 +58,6 @@ pub(crate) async fn list(http: Caller, target: RequestTarget, headers: HeaderMap
             revision: snapshot.revision,
             items: renderer.groups(snapshot, &listed)?,
             next: last.map(|last| encode_base64url(last.filter().as_bytes())),
-            meanings: plain
-                .iter()
-                .filter_map(|plain| Some((plain.group.clone(), plain.meaning?)))
-                .collect(),
             policies: plain.into_iter().map(|plain| (plain.group, plain.policy)).collect(),
             scoped_policies,
         };
@@ -91,7 +86,6 @@ pub(crate) async fn show(http: Caller, target: RequestTarget) -> Answer {
         let named = NamedGroups {
             revision: snapshot.revision,
             policy: policy.map(policies::render),
-            meaning: policy.and_then(meanings::of_policy),
             warnings: scopes
                 .flat_map(|(scope, _)| warnings::of(snapshot, Kind::Policies, &scope.text()))
                 .collect(),

@@ -10,7 +10,6 @@ use banyan_core::command::{ChangeGroup, GroupPolicy, PolicyScope};
 use banyan_core::control::parse_cursor;
 use banyan_core::dead_letter::LetterOwner;
 use banyan_core::limits::TOPIC_LEVELS_MAX;
-use banyan_core::meaning::Meaning;
 use banyan_core::position::MessagePosition;
 use banyan_core::state::Outcome;
 use banyan_core::tenant::Qualified;
@@ -18,7 +17,6 @@ use banyan_core::topic::{SubscriptionFilter, TopicFilter, TopicName};
 use banyan_service::Consistency;
 use banyan_service::clients::groups::reach;
 use banyan_service::definitions::spelling;
-use banyan_service::jobs::meanings;
 
 use crate::http::access::Caller;
 use crate::http::dead_letters;
@@ -69,14 +67,6 @@ pub(crate) async fn put(http: Caller, target: RequestTarget, body: JsonBody<grou
     let mut warnings = warnings.await;
     // Clients take each warning of a dry run as a reason to confirm `shared`, so it lacks the others.
     let mut revision = snapshot.revision;
-    let former = snapshot
-        .group_policies()
-        .find(|(own, _)| *own == PolicyScope::of(&scope));
-    let meaning = policy.meaning.or(former.and_then(|(_, former)| former.meaning));
-    if is_dry_run && meaning == Some(Meaning::V0_4) {
-        // Its dead letters are shared without a confirmation.
-        warnings.clear();
-    }
     if !is_dry_run {
         let Json(changed) = set(&http, scope, Some(policy)).await?;
         revision = changed.revision;
@@ -112,7 +102,7 @@ pub(in crate::http) async fn plan(
         dead_letters,
         idle_timeout_s: settings.idle_timeout_s,
         is_shared: settings.shared,
-        meaning: settings.meaning.map(meanings::stored),
+        mark: None,
     };
     dead_letter_topic(&policy, PolicyScope::of(scope).name, MessagePosition::END)?;
     refuse_misspelled(spelling::of_policy(PolicyScope::of(scope), &policy))?;
@@ -199,6 +189,7 @@ fn dead_letter_topic(policy: &GroupPolicy, name: &str, position: MessagePosition
 }
 
 pub(super) fn render(policy: &GroupPolicy) -> group::GroupPolicy {
+    let policy = policy.unmarked();
     group::GroupPolicy {
         key_levels: policy.key_levels,
         ack_timeout_s: policy.ack_timeout_s,
@@ -206,7 +197,6 @@ pub(super) fn render(policy: &GroupPolicy) -> group::GroupPolicy {
         dead_letters: policy.dead_letters.as_ref().map(ToString::to_string),
         idle_timeout_s: policy.idle_timeout_s,
         shared: policy.is_shared,
-        meaning: None,
     }
 }
 
@@ -217,7 +207,6 @@ pub(super) fn render_scoped((scope, policy): (PolicyScope<'_>, &GroupPolicy)) ->
         tenant: tenant.map(str::to_owned),
         filter: scope.filter.map(str::to_owned),
         policy: render(policy),
-        meaning: meanings::of_policy(policy),
     }
 }
 

@@ -6,7 +6,7 @@ use axum::body::Body;
 use axum::http::HeaderMap;
 use banyan_api::definition::Kind;
 use banyan_api::problem::ProblemKind;
-use banyan_api::sink::{self as api, Route, SinkMode};
+use banyan_api::sink::{self as api, SinkMode};
 use banyan_core::dead_letter::LetterOwner;
 use banyan_core::keyspace::job::Sink;
 use banyan_core::state::StateSnapshot;
@@ -67,21 +67,8 @@ pub(crate) async fn pause(http: Caller, target: RequestTarget) -> Answer {
 }
 
 pub(crate) async fn run(http: Caller, target: RequestTarget) -> Answer {
-    let query = target.query()?;
-    let starts_over = query.flag("from_start", false)?;
-    let route = match query.get("route") {
-        None => None,
-        Some("direct") => Some(Route::Direct),
-        Some("proxy") => Some(Route::Proxy),
-        Some(_) => return Err(Failure::parameter("route", "write direct or proxy.")),
-    };
+    let starts_over = target.query()?.flag("from_start", false)?;
     restart(&http, &target, starts_over, |_, definition| {
-        if route.is_some() && !definition.settings.is_webhook() {
-            return Err(refused(
-                "Only a webhook can be reached through a proxy. Omit the route.",
-            ));
-        }
-        definition.route = route.or(definition.route);
         if starts_over && definition.settings.mode != SinkMode::State {
             return Err(refused(
                 "Sent messages are not stored, so only a sink of the mode state can start again.",
@@ -128,9 +115,6 @@ async fn restart(
     jobs::restart::<SinkKind>(http, target, starts_over, |sink| {
         let mut definition = SinkKind::definition(sink).map_err(refused)?;
         definition.settings.paused = sink.is_paused;
-        // A report does not outlast a new pass or a restore.
-        let known = definition.clone().effective(Some(sink));
-        (definition.route, definition.was_run_by_0_5) = (known.route, known.was_run_by_0_5);
         // Otherwise the sink may have yet to skip its item. It never returns to one that it has passed.
         definition.skip.take_if(|_| starts_over);
         if starts_over {

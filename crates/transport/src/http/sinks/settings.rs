@@ -1,8 +1,7 @@
 //! Checks the body of `PUT /v1/sinks/{name}`, and combines it with the former settings.
 
-use banyan_api::meaning::Meaning;
-use banyan_api::sink::{SinkCredential, SinkMode, SinkSettings};
-use banyan_api::url::BrokerUrl;
+use banyan_api::sink::{Route, SinkCredential, SinkMode, SinkSettings};
+use banyan_api::url::{BrokerUrl, PROXY_NEEDS_PLAIN_HTTP};
 use banyan_core::command::{ChangeJob, ChangeSink, JobChange, SinkHold};
 use banyan_core::dead_letter::LetterOwner;
 use banyan_core::keyspace::DefinitionKind;
@@ -33,7 +32,6 @@ const HEADERS_MAX: usize = 32;
 /// A sink that is about to be set.
 pub(in crate::http) struct Proposal {
     pub(in crate::http) change: ChangeSink,
-    definition: SinkDefinition,
     target: Target,
     pub(super) is_paused: bool,
 }
@@ -51,7 +49,6 @@ impl Proposal {
         refuse_misspelled(spelling::of_sink(&settings))?;
         check_options(http, name, &settings)?;
         let sink = snapshot.sinks().get(name);
-        let given = settings.meaning.take();
         let former = match sink {
             Some(sink) => SinkKind::definition(sink).map_err(refused)?,
             None if snapshot.sinks().len() >= SINKS_MAX => {
@@ -60,7 +57,6 @@ impl Proposal {
             None => SinkDefinition {
                 settings: settings.clone(),
                 id: format!("{:016x}{:016x}", http.service.random(), http.service.random()),
-                meaning: Some(Meaning::V0_5),
                 default_keep_alive_s: BrokerUrl::is_meant(&settings.to).then_some(KEEP_ALIVE_S),
                 ..SinkDefinition::default()
             },
@@ -87,12 +83,11 @@ impl Proposal {
         let starts_over = is_state && selection(&former.settings) != selection(&settings);
         let is_paused = settings.paused;
         settings.paused = SinkKind::stored_pause(sink, is_paused);
-        let known = former.clone().effective(sink);
-        let route = match given {
-            Some(Meaning::V0_4) if known.settings.meaning != given => None,
-            _ => known
-                .route
-                .filter(|_| sink.is_some() && former.settings.to == settings.to),
+        // The unchanged file of a sink must not take away the route on which it works.
+        let keeps_proxy = former.has_unnamed_proxy() && former.settings.to == settings.to;
+        let route = match settings.proxy.unwrap_or(keeps_proxy) {
+            true => Some(Route::Proxy),
+            false => settings.is_plain_webhook().then_some(Route::Direct),
         };
         let deletions_after = match sink.filter(|_| former.settings.to == settings.to) {
             Some(sink) if starts_over => former.unsent_deletions(sink),
@@ -101,9 +96,7 @@ impl Proposal {
         let definition = SinkDefinition {
             settings,
             deletions_after,
-            meaning: given.or(former.meaning),
             route,
-            was_run_by_0_5: known.was_run_by_0_5,
             credential,
             skip: None,
             ..former
@@ -112,7 +105,7 @@ impl Proposal {
             &http.service.handle_at(snapshot),
             &http.settings.sink_targets,
             name,
-            &definition.clone().effective(sink),
+            &definition,
             secrets.clone(),
         );
         let job = ChangeJob {
@@ -142,16 +135,12 @@ impl Proposal {
             },
             target: target.map_err(|advice| Failure::body(format!("{advice}.")))?,
             is_paused,
-            definition,
         })
     }
 
-    /// Tries the target. Returns the change, with the route that has worked.
-    pub(super) async fn after_trial(mut self) -> Result<ChangeSink, String> {
-        self.definition.route = self.target.try_once().await?;
-        if let JobChange::Put { definition, .. } = &mut self.change.job.change {
-            *definition = encode(&self.definition);
-        }
+    /// Tries the target, and returns the change.
+    pub(super) async fn after_trial(self) -> Result<ChangeSink, String> {
+        self.target.try_once().await?;
         Ok(self.change)
     }
 }
@@ -170,6 +159,9 @@ fn check_options(http: &Caller, name: &str, settings: &SinkSettings) -> Result<(
     }
     if settings.headers.len() > HEADERS_MAX {
         return Err(Failure::body(format!("headers: write at most {HEADERS_MAX}.")));
+    }
+    if settings.proxy.is_some() && !settings.is_plain_webhook() {
+        return Err(Failure::body(PROXY_NEEDS_PLAIN_HTTP));
     }
     refuse_key_in("ca", settings.ca.as_ref())?;
     if settings.send_late && settings.mode == SinkMode::State {

@@ -6,7 +6,7 @@ use banyan_api::definition::Kind;
 use banyan_api::job::{self as api, JobSettings};
 use banyan_api::problem::ProblemKind;
 use banyan_api::record::encode_base64;
-use banyan_api::url::RemoteUrl;
+use banyan_api::url::{PROXY_NEEDS_PLAIN_HTTP, RemoteUrl};
 use banyan_core::command::{ChangeJob, ChangeSync, JobChange};
 use banyan_core::keyspace::job::Job;
 use banyan_core::state::StateSnapshot;
@@ -102,7 +102,10 @@ pub async fn run(http: Caller, target: RequestTarget) -> Answer {
 /// The settings without their secret, and that as the header `Authorization`.
 fn parse(body: &[u8]) -> Result<(JobSettings, Option<Bytes>), Failure> {
     let mut settings: JobSettings = json::parse_up_to(body, SETTINGS_BYTES_MAX)?;
-    RemoteUrl::parse(&settings.remote).map_err(|advice| Failure::body(format!("remote: {advice}.")))?;
+    let remote = RemoteUrl::parse(&settings.remote).map_err(|advice| Failure::body(format!("remote: {advice}.")))?;
+    if settings.proxy && remote.has_tls {
+        return Err(Failure::body(PROXY_NEEDS_PLAIN_HTTP));
+    }
     if let Some(filter) = &settings.filter {
         TopicFilter::parse(filter).and_then(|_| TopicFilter::parse(&format!("{}/{filter}", settings.database)))?;
     }

@@ -11,7 +11,6 @@ use banyan_core::command::{
 };
 use banyan_core::dead_letter::LetterOwner;
 use banyan_core::keep::TopicTemplate;
-use banyan_core::meaning::Meaning;
 use banyan_core::security::{Bounds, Tenancy};
 use banyan_core::state::{Outcome, StepResult};
 use banyan_core::tenant::Qualified;
@@ -161,18 +160,13 @@ pub(super) fn of(operation: &Operation) -> Vec<Intent> {
                 scope,
                 policy: Some(policy),
             } => setting(format!(
-                "policy of group {} set: key_levels {}, ack_timeout_s {}, max_deliveries {}, dead_letters {}{}{}",
+                "policy of group {} set: key_levels {}, ack_timeout_s {}, max_deliveries {}, dead_letters {}{}",
                 PolicyScope::of(scope),
                 or_none(policy.key_levels),
                 or_none(policy.ack_timeout_s),
                 or_none(policy.max_deliveries),
                 or_none(policy.dead_letters.as_ref()),
                 if policy.is_shared { ", shared" } else { "" },
-                if policy.meaning == Some(Meaning::V0_4) {
-                    ", meaning 0.4"
-                } else {
-                    ""
-                }
             )),
             ChangeGroup::Skip { filter, position } => {
                 let text = format!("message {position} of group {} skipped", Qualified::of(filter.group()));
@@ -229,9 +223,10 @@ fn of_sync(ChangeSync { topic, change }: &ChangeSync) -> Option<String> {
                 ..
             } => {
                 let settings = serde_json::from_slice::<JobSettings>(definition).ok();
+                let route = through_proxy(settings.as_ref().is_some_and(|settings| settings.proxy));
                 let remote = or_none(settings.map(|settings| settings.remote));
                 format!(
-                    "job {} set: database {topic}, remote {remote}, paused {is_paused}, from_start {starts_over}",
+                    "job {} set: database {topic}, remote {remote}{route}, paused {is_paused}, from_start {starts_over}",
                     job.name
                 )
             }
@@ -240,6 +235,10 @@ fn of_sync(ChangeSync { topic, change }: &ChangeSync) -> Option<String> {
         },
         _ => return None,
     })
+}
+
+const fn through_proxy(is_named: bool) -> &'static str {
+    if is_named { ", through a proxy" } else { "" }
 }
 
 fn of_sink(ChangeJob { name, change, .. }: &ChangeJob) -> Option<String> {
@@ -251,25 +250,16 @@ fn of_sink(ChangeJob { name, change, .. }: &ChangeJob) -> Option<String> {
             ..
         } => {
             let SinkDefinition {
-                settings,
-                skip,
-                meaning,
-                route,
-                ..
+                settings, skip, route, ..
             } = serde_json::from_slice(definition).unwrap_or_default();
             format!(
-                "sink {name} set: filters {}, to {}, table {}, skip_refused {}, paused {is_paused}, from_start {starts_over}, skip {}, meaning {}{}",
+                "sink {name} set: filters {}, to {}, table {}, skip_refused {}, paused {is_paused}, from_start {starts_over}, skip {}{}",
                 list(&settings.filters),
                 settings.to,
                 or_none(settings.table),
                 settings.skip_refused,
                 or_none(skip),
-                or_none(meaning),
-                if route == Some(Route::Proxy) {
-                    ", through a proxy"
-                } else {
-                    ""
-                }
+                through_proxy(route == Some(Route::Proxy))
             )
         }
         JobChange::Delete => format!("sink {name} deleted"),
@@ -367,13 +357,14 @@ fn of_security(change: &SecurityChange) -> String {
             login_secret,
             login_default,
         } => format!(
-            "issuer {name} set: {}{}, roles {}, claim_roles {}, not_before {}, deny {}{}",
+            "issuer {name} set: {}{}{}, roles {}, claim_roles {}, not_before {}, deny {}{}",
             match (&issuer.login, &issuer.ca) {
                 (Some(login), _) if login_secret.is_empty() => format!("logins at {}", login.url),
                 (Some(login), _) => format!("logins at {} with a new secret", login.url),
                 (None, Some(_)) => "a CA".to_owned(),
                 (None, None) => issuer.issuer.clone(),
             },
+            through_proxy(issuer.uses_proxy),
             login_default
                 .map(|is| format!(", login_default {is}"))
                 .unwrap_or_default(),

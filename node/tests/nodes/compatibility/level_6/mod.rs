@@ -96,7 +96,10 @@ pub(super) fn write(cluster: &Cluster) {
 
 /// Verifies all of it. Consumes the waiting messages.
 pub(super) fn check(cluster: &Cluster, level: u16, source: Source) {
-    let expected = read(cluster, ANSWERS_TOPIC);
+    let mut expected = read(cluster, ANSWERS_TOPIC);
+    // Version 0.6 showed a mark beside each policy.
+    let scoped = &mut expected["groups/packers?tenant=north /scoped_policies"][0];
+    scoped.as_object_mut().expect("a policy").remove("meaning");
     for (name, answer) in answers(cluster, source).as_object().expect("an object") {
         // The raise gives readers the right to join.
         let expected = expected[name]

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use crate::command::{ChangeGroup, GroupPolicy, PolicyScope};
-use crate::meaning::Meaning;
+use crate::command::{ChangeGroup, GroupPolicy, PolicyMark, PolicyScope};
+use crate::feature::DROPS_MARKS;
 use crate::state::consumers::Consumers;
 use crate::state::former::MARKS_MEANINGS;
 use crate::state::rows::{ROW_WORK, Rows};
@@ -20,9 +20,11 @@ impl Consumers {
         mut policy: Option<GroupPolicy>,
     ) -> Result<Outcome, ApplyError> {
         let (policies, is_set) = (&mut self.groups.policies.0, policy.is_some());
-        if let Some(policy) = policy.as_mut().filter(|_| rows.level() >= MARKS_MEANINGS) {
-            let former = policies.get(scope).map_or(Some(Meaning::V0_5), |former| former.meaning);
-            policy.meaning = policy.meaning.or(former);
+        if rows.level() >= DROPS_MARKS {
+            policy = policy.as_ref().map(GroupPolicy::unmarked);
+        } else if let Some(policy) = policy.as_mut().filter(|_| rows.level() >= MARKS_MEANINGS) {
+            let former = policies.get(scope).map_or(Some(PolicyMark::V0_5), |former| former.mark);
+            policy.mark = policy.mark.or(former);
         }
         let created = match policies.set(scope, policy.map(Arc::new)) {
             Ok(former) => former.is_none(),
@@ -63,11 +65,32 @@ impl Consumers {
             let Some(policy) = self.groups.policies.0.get_mut(&name) else {
                 continue;
             };
-            Arc::make_mut(policy).meaning = Some(Meaning::V0_4);
+            Arc::make_mut(policy).mark = Some(PolicyMark::V0_4);
             let policy = Arc::clone(policy);
             for text in Vec::from_iter(self.groups.named(&name).map(|group| group.filter.as_bytes().clone())) {
                 if let Some(group) = self.groups.get_mut(&text) {
                     group.policy = Some(Arc::clone(&policy));
+                }
+            }
+        }
+        self.groups.policies.0.write_rows(rows)
+    }
+
+    /// Replaces the marks of all policies with settings that have the same effect.
+    pub(in crate::state) fn drop_marks_of_policies(&mut self, rows: &mut Rows) -> Result<(), ApplyError> {
+        for scope in Vec::from_iter(self.groups.policies.0.keys().cloned()) {
+            let Some(policy) = self.groups.policies.0.get_mut(&scope) else {
+                continue;
+            };
+            let unmarked = Arc::new(policy.unmarked());
+            *policy = Arc::clone(&unmarked);
+            let groups = self.groups.named(PolicyScope::of(&scope).name);
+            for filter in Vec::from_iter(groups.map(|group| group.filter.clone())) {
+                let applied = self.groups.policies.of_group(&filter);
+                if applied.is_some_and(|(own, _)| own == PolicyScope::of(&scope))
+                    && let Some(group) = self.groups.get_mut(filter.as_bytes())
+                {
+                    group.policy = Some(Arc::clone(&unmarked));
                 }
             }
         }
