@@ -256,6 +256,7 @@ await check('a device that serves before it is connected outlasts its login serv
   await asAdmin(node, 'PUT', 'security/issuers/vans', {
     login_url: `http://127.0.0.1:${service.address().port}/`,
     login_secret: `whsec_${btoa('s'.repeat(32))}`,
+    login_default: true,
     roles: ['van'],
   })
   const names = range(5).map((index) => `van-${index}`)

@@ -1,4 +1,4 @@
-//! Login services whose table omits `login_default`: the order of the requests must not decide which one is the default.
+//! The key `login_default`, which a table may omit, and which only one service may have.
 
 use serde_json::Value;
 
@@ -8,6 +8,7 @@ use super::plan::Step;
 use super::stored::Stored;
 use crate::complain;
 use crate::error::CliError;
+use crate::output::printable;
 
 const KEY: &str = "login_default";
 
@@ -31,28 +32,22 @@ pub(super) fn skip_omitted(wanted: &Wanted, stored: &mut Stored) {
     }
 }
 
-/// The first service of a cluster becomes the default. If `steps` create several, none does unless the files name it.
-pub(super) fn decide(wanted: &Wanted, stored: &Stored, steps: &mut [Step<'_>]) -> Result<(), CliError> {
+/// Refuses a second default, and names the prefix that the users of each new service need.
+pub(super) fn check(wanted: &Wanted, steps: &[Step<'_>]) -> Result<(), CliError> {
     let defaults = Vec::from_iter(services_with(wanted, Some(true)));
     if let [first, second, ..] = defaults[..] {
         let advice = format!("{first} is the default too: choose one of them");
         return refuse(&[wanted.at(second, &[KEY.to_owned()], advice)]);
     }
-    let created = steps
-        .iter_mut()
-        .filter_map(|step| Some((step.id, step.after.as_mut()?)));
-    let mut created = Vec::from_iter(created.filter(|(id, settings)| is_service(id, settings)));
-    let has_services = stored.iter().any(|(id, former)| is_service(id, &former.settings));
-    if has_services || created.len() < 2 || services_with(wanted, None).next().is_none() {
-        return Ok(());
-    }
-    for (_, settings) in &mut created {
-        settings[KEY] = (settings[KEY] == true).into();
-    }
-    if defaults.is_empty() {
+    let is_new = |id: &&Id| steps.iter().any(|step| step.id == *id && step.before.is_none());
+    for id in services_with(wanted, None).filter(is_new) {
+        let remedy = match wanted.definitions[id].settings["tenant"] == "" && defaults.is_empty() {
+            true => format!("; to check names without a prefix too, add `{KEY} = true`"),
+            false => String::new(),
+        };
+        let name = printable(&id.name);
         complain(&format_args!(
-            "warning: no login service is the default, so user names without an issuer's prefix cannot log in; \
-             add `{KEY} = true` to one issuer"
+            "note: the users of the issuer {name} log in as {name}/USER{remedy}"
         ));
     }
     Ok(())

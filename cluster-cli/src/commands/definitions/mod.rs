@@ -132,8 +132,8 @@ impl Apply {
         let skipped = compare::run(&session, &wanted, &mut stored)?;
         let lacking = plan::lacking(&wanted, &stored).filter(|id| self.kinds.has(id.kind) && !imported.contains(id));
         let (pruned, lacking): (Vec<_>, _) = lacking.partition(|_| self.prune);
-        let mut steps = plan::steps(&wanted, &stored, &pruned)?;
-        login_default::decide(&wanted, &stored, &mut steps)?;
+        let steps = plan::steps(&wanted, &stored, &pruned)?;
+        login_default::check(&wanted, &steps)?;
         let left_out = LeftOut { skipped, lacking };
         execute::run(&session, steps, left_out, (&wanted, &stored), &self.options, output)
     }

@@ -237,7 +237,8 @@ fn apply_reports_a_refusal_with_its_line_before_the_first_change() {
             "line 3: histories.b: ",
         ),
         (
-            "[issuers.i]\nlogin_url = 'http://127.0.0.1:1/'\nlogin_secret = { file = 'short' }".to_owned(),
+            "[issuers.i]\nlogin_url = 'http://127.0.0.1:1/'\nlogin_secret = { file = 'short' }\nlogin_default = true"
+                .to_owned(),
             "line 5: issuers.i.login_secret: ",
         ),
     ] {

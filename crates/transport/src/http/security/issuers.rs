@@ -17,7 +17,7 @@ use banyan_runtime::tasks;
 use banyan_security::{Cluster, usable_authorities, usable_keys};
 use banyan_service::Consistency;
 
-use super::login_services::{lacks_default, service_of, try_service};
+use super::login_services::{default_of, lacks_default, service_of, try_service};
 use super::users::end_sessions;
 use super::{ACCOUNT_NAME, answer, apply, invalid, list_of, one_of, tenant_named};
 use crate::http::access::{Caller, sentence};
@@ -72,10 +72,10 @@ pub(in crate::http) fn plan(
 ) -> Result<SecurityChange, Failure> {
     let former = directory.issuer(name).map(AsRef::as_ref);
     let login = service_of(&settings, former)?;
-    let login_default = settings.login_default.filter(|_| login.is_some());
     let (keys, ca) = trust_of(&settings)?;
     let claims = claims_of(&settings)?;
     let tenancy = tenancy_of(&settings, former)?;
+    let login_default = default_of(name, &settings, tenancy.as_ref(), directory)?;
     keys_url_of(&settings)?;
     let url = settings.login_url.as_deref().or(settings.keys_url.as_deref());
     if settings.proxy && !url.is_some_and(|url| RemoteUrl::parse_document(url).is_ok_and(|url| !url.has_tls)) {

@@ -6,7 +6,7 @@ use axum::Json;
 use axum::response::IntoResponse;
 use banyan_api::security::{CheckLogin, CheckedLogin, IssuerSettings};
 use banyan_api::url::RemoteUrl;
-use banyan_core::security::{Issuer, LoginService};
+use banyan_core::security::{Directory, Issuer, LoginService, Tenancy};
 use banyan_outbound::signature::SigningKey;
 use banyan_security::{Credentials, Login};
 
@@ -50,17 +50,47 @@ pub(super) fn service_of(settings: &IssuerSettings, former: Option<&Issuer>) -> 
     }))
 }
 
-/// The warning for a new service that has not become the default.
+/// Whether the service of the issuer `name` is to be the default; `None` if it stays the default, or is no service.
+///
+/// The default gets the password of every name that is no stored user. So it is chosen explicitly, and is never a customer's.
+pub(super) fn default_of(
+    name: &str,
+    settings: &IssuerSettings,
+    tenancy: Option<&Tenancy>,
+    directory: &Directory,
+) -> Result<Option<bool>, Failure> {
+    if settings.login_url.is_none() {
+        return Ok(None);
+    }
+    let current = directory.default_login_service();
+    let current = current.filter(|(default, _)| ***default == *name);
+    let is_default = settings.login_default.unwrap_or(current.is_some());
+    // A choice of an earlier version has an alarm, and must not prevent that users are denied or the secret is changed.
+    let is_unchanged = current.is_some_and(|(_, issuer)| issuer.tenancy.as_ref() == tenancy);
+    if is_default && tenancy.is_some() && !is_unchanged {
+        return Err(invalid(&format!(
+            "login_default: the service of a tenant cannot be the default, because it would get the passwords of other users. Set \
+             it to false (--login-default false), and let its users log in as `{name}/USER`."
+        )));
+    }
+    // Apply would make the first service of a cluster the default, unless the command says otherwise.
+    Ok(settings.login_default.or((!is_default).then_some(false)))
+}
+
+/// The advice for a new service that is not the default.
 pub(super) fn lacks_default(caller: &Caller, name: &str) -> Option<String> {
     let directory = caller.service.authenticator().rules().directory();
+    let remedy = match directory.issuer(name)?.tenancy {
+        Some(_) => "",
+        None => " To change that, set `login_default` (--login-default).",
+    };
     let others = match directory.default_login_service() {
         Some((default, _)) if **default == *name => return None,
         Some((default, _)) => format!("go to the issuer {default}"),
         None => "are refused".to_owned(),
     };
     Some(format!(
-        "Its users need the prefix `{name}:` or `{name}/`; names without a prefix {others}. To change that, set `login_default` \
-         (--login-default)."
+        "Its users need the prefix `{name}:` or `{name}/`; names without a prefix {others}.{remedy}"
     ))
 }
 

@@ -23,7 +23,8 @@ const FLEET: &str = "/v1/security/issuers/fleet";
 fn set_up(address: SocketAddr, service: &Service) {
     let role = json!({ "rules": ["allow read,write devices/%{serial}/#"] });
     ask_at(address, ADMIN, "PUT", "/v1/security/roles/device", &[], &role).ok();
-    let settings = json!({ "login_url": service.url, "login_secret": SECRET, "claim_roles": ["device"] });
+    let settings =
+        json!({ "login_url": service.url, "login_secret": SECRET, "login_default": true, "claim_roles": ["device"] });
     let answer = ask_at(address, ADMIN, "PUT", FLEET, &[], &settings).ok();
     assert!(!answer.text.contains("service"), "{answer:?}");
     service.take_requests();

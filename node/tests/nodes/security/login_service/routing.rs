@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use banyan_testing::banyanctl::Ran;
 use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
+use banyan_testing::ports::ReservedPort;
 use banyan_testing::wait::until;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -103,12 +104,57 @@ impl Site {
 }
 
 #[test]
+fn the_first_service_does_not_become_the_default() {
+    for members in [json!({}), json!({ "tenant": "acme" })] {
+        let node = secured();
+        let site = Site::of(&node);
+        let answer = site.put("fleet", members.clone()).ok().text;
+        assert_eq!(["Admin", "fleet/x"].map(|user| site.addressee(user)), ["-", "fleet"]);
+        assert!(answer.contains("need the prefix `fleet:`"));
+        assert_eq!(answer.contains("--login-default"), members["tenant"].is_null());
+    }
+    let node = secured();
+    let site = Site::of(&node);
+    let ran = site.apply(&site.table("fleet", ""));
+    assert_eq!(site.addressee("Admin"), "-");
+    assert!(ran.code == 0 && ran.stderr.contains("log in as fleet/USER"), "{ran:?}");
+}
+
+#[test]
+fn the_service_of_a_tenant_cannot_be_the_default() {
+    let node = secured();
+    let site = Site::of(&node);
+    let assert_refused = |name, members| {
+        let answer = site.put(name, members);
+        assert!(
+            answer.status == 400 && answer.text.contains("cannot be the default"),
+            "{answer:?}"
+        );
+    };
+    assert_refused("theirs", json!({ "tenant": "acme", "login_default": true }));
+    site.put("theirs", json!({ "tenant": "acme" })).ok();
+    // An issuer keeps a tenant that a request omits.
+    assert_refused("theirs", json!({ "login_default": true }));
+    site.put("ours", json!({ "login_default": true })).ok();
+    assert_refused("ours", json!({ "tenant": "acme" }));
+    let ran = site.apply(&site.table("ours", "tenant = 'acme'"));
+    assert!(ran.code != 0 && ran.stderr.contains("cannot be the default"), "{ran:?}");
+    assert_eq!(site.addressee("x"), "ours");
+    site.put("ours", json!({ "tenant": "acme", "login_default": false }))
+        .ok();
+    assert_eq!(site.addressee("x"), "-");
+}
+
+#[test]
 fn no_service_inherits_the_default() {
     let node = secured();
     let site = Site::of(&node);
-    let of_tokens = json!({ "issuer": "https://id.example", "audience": "a", "keys_url": "http://127.0.0.1:1/keys" });
+    let port = ReservedPort::new();
+    let keys_url = format!("http://127.0.0.1:{}/keys", port.number());
+    let of_tokens = json!({ "issuer": "https://id.example", "audience": "a", "keys_url": keys_url });
     site.ask("PUT", "oldest", &of_tokens).ok();
-    assert!(!site.add("first").contains("prefix"));
+    let chosen = site.put("first", json!({ "login_default": true })).ok();
+    assert!(!chosen.text.contains("prefix"));
     assert!(site.add("second").contains("go to the issuer first"));
     site.add("oldest");
     let addressees = ["x", "second/x", "other/x"].map(|user| site.addressee(user));
@@ -134,7 +180,8 @@ fn no_service_inherits_the_default() {
     assert_eq!(site.addressee("x"), "-");
     site.delete("first");
     site.add("first");
-    assert_eq!(site.addressee("x"), "first", "the same service");
+    assert_eq!(site.addressee("x"), "-", "not even the same service");
+    site.put("first", json!({ "login_default": true })).ok();
     site.put("first", elsewhere).ok();
     assert_eq!(site.addressee("x"), "first", "it has moved");
 
@@ -179,7 +226,7 @@ fn the_order_of_a_file_does_not_choose_the_default() {
 fn a_restored_cluster_reports_the_missing_secret_and_apply_sends_it() {
     let (node, cluster) = (secured(), Cluster::new(1, &[]));
     let site = Site::of(&node);
-    let table = site.table("a", "");
+    let table = site.table("a", "login_default = true");
     assert_eq!(site.apply(&table).code, 0);
     let (directory, file) = (cluster.data_dir(0), site.folder.path().join("backup"));
     let (directory, file, peer) = (directory.display(), file.display(), cluster.peer(0));
