@@ -20,6 +20,9 @@ use super::situations::{self, PASSWORD};
 
 const TABLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/nodes/compatibility/scripts.txt");
 
+/// The members whose removal the changelog names.
+const REMOVED_MEMBERS: [&str; 2] = ["meaning", "meanings"];
+
 /// A row of the table, whose head explains the marks.
 struct Row<'a> {
     mark: &'a str,
@@ -100,7 +103,8 @@ fn difference(row: &Row<'_>, style: Style, then: &Outcome, now: &Outcome, is_new
     if now.code != then.code {
         return Some(format!("the exit code was {}", then.code));
     }
-    let lost = &members_of(&then.stdout) - &members_of(&now.stdout);
+    let mut lost = &members_of(&then.stdout) - &members_of(&now.stdout);
+    lost.retain(|path| !path.split('.').any(|name| REMOVED_MEMBERS.contains(&name)));
     (style == Style::Json && !lost.is_empty()).then(|| format!("it lacks {lost:?}"))
 }
 
