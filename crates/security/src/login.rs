@@ -13,12 +13,12 @@ use banyan_runtime::net::tls::validity::Validity;
 use banyan_runtime::random::Random;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
-use tokio::time::Instant;
 
 use crate::access::{Access, Principal};
-use crate::attempts::Attempts;
+use crate::attempts::{Attempts, Guess};
 use crate::client_validities::ClientValidities;
 use crate::diagnosis::Diagnosis;
+use crate::generated_password::is_generated;
 use crate::jwt::{Cause, TokenCheck};
 use crate::keyed_semaphore::KeyedSemaphore;
 use crate::login_service::{Addressee, LoginServices};
@@ -110,8 +110,7 @@ pub struct Authenticator {
     settings: AuthenticatorSettings,
     passwords: Passwords,
     attempts: Attempts,
-    /// One password at a time for each pair that [`Attempts`] counts: guesses cannot run side by side, and what the first has found
-    /// out, the others need not compute.
+    /// One password at a time for each address and user name: what the first check has found out, the others need not compute.
     pairs: KeyedSemaphore<(IpAddr, String)>,
     failures: AtomicU64,
     unknown_keys: AtomicU64,
@@ -419,7 +418,7 @@ impl Authenticator {
                 if presented.hash.is_none() && !self.is_strict(&directory) {
                     return Err(LoginError::Invalid);
                 }
-                let is_right = self.is_right(presented, attempt).await?;
+                let is_right = self.is_right(presented).await?;
                 let proved = Proved::by_password(&directory, presented.name).filter(|_| is_right);
                 proved.ok_or(LoginError::Invalid)?
             }
@@ -427,24 +426,21 @@ impl Authenticator {
         within_bounds(proved, login, &directory)
     }
 
-    async fn is_right(&self, presented: Presented<'_>, attempt: Attempt) -> Result<bool, LoginError> {
+    async fn is_right(&self, presented: Presented<'_>) -> Result<bool, LoginError> {
+        let guess = guess_of(presented);
+        if let Some(guess) = &guess {
+            self.attempts.admit(guess).await?;
+        }
         let turn = self
             .pairs
             .take((presented.address.to_canonical(), presented.name.to_owned()))
             .await;
-        if let Some(verdict) = self.passwords.verdict_now(presented) {
-            return Ok(verdict);
-        }
-        if attempt == Attempt::First {
-            if !self.attempts.may_try(presented.address, presented.name, Instant::now()) {
-                return Err(LoginError::TooManyAttempts);
-            }
-            // Before the check, because the client may not wait for its end.
-            self.attempts.fail(presented.address, presented.name, Instant::now());
-        }
-        let is_right = self.passwords.check(presented, turn).await;
-        if is_right {
-            self.attempts.forgive(presented.address, presented.name);
+        let is_right = match self.passwords.verdict_now(presented) {
+            Some(verdict) => verdict,
+            None => self.passwords.check(presented, turn).await,
+        };
+        if let Some(guess) = &guess {
+            self.attempts.settle(guess, is_right);
         }
         Ok(is_right)
     }
@@ -492,7 +488,14 @@ impl Authenticator {
                     password,
                     hash: user.and_then(|user| user.password.as_deref()),
                 };
-                match self.passwords.verdict_now(presented) {
+                let cached = || self.passwords.verdict_now(presented);
+                let verdict = match guess_of(presented) {
+                    // Such a name costs no check, so nothing would limit the memory of its guesses.
+                    Some(_) if presented.hash.is_none() && !self.is_strict(directory) => None,
+                    Some(guess) => self.attempts.look_up(&guess, cached),
+                    None => cached(),
+                };
+                match verdict {
                     Some(true) => Proof::Settled(Proved::by_password(directory, name)),
                     Some(false) => Proof::Settled(None),
                     None => Proof::Password(presented),
@@ -544,6 +547,11 @@ impl Authenticator {
     }
 }
 
+/// `None` for a generated password. It cannot be guessed, so it is neither counted nor blocked.
+fn guess_of(presented: Presented<'_>) -> Option<Guess<'_>> {
+    (!is_generated(presented.password)).then(|| Guess::new(presented.address, presented.name, presented.password))
+}
+
 fn within_bounds(proved: Proved, login: &Login, directory: &Directory) -> Result<Proved, LoginError> {
     proved.check(directory, login.address, login.client_id.as_deref())?;
     match directory.tenant_of(&proved.credential).is_suspended {
@@ -552,7 +560,7 @@ fn within_bounds(proved: Proved, login: &Login, directory: &Directory) -> Result
     }
 }
 
-/// A login that this node could not check yet is checked twice, but counted once.
+/// A login that this node could not check yet is checked twice.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Attempt {
     First,

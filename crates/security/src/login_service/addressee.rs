@@ -9,6 +9,8 @@ use banyan_runtime::secrets;
 
 use super::answers::Key;
 use crate::Login;
+use crate::attempts::Guess;
+use crate::generated_password::is_generated;
 use crate::jwt::{Cause, TokenCheck, is_subject};
 use crate::password_cache::Fingerprint;
 
@@ -83,6 +85,18 @@ impl<'a> Addressee<'a> {
 
     pub(super) fn fingerprint(&self) -> Fingerprint {
         Fingerprint::new(self.subject, self.password, &self.service.url)
+    }
+
+    pub(super) fn guess(&self) -> Guess<'a> {
+        Guess::new(
+            self.login.address,
+            &format!("{}:{}", self.name, self.subject),
+            self.password,
+        )
+    }
+
+    pub(super) fn has_generated_password(&self) -> bool {
+        is_generated(self.password)
     }
 
     pub(super) fn request(&self) -> LoginRequest {

@@ -106,7 +106,11 @@ impl LoginServices {
             let fresh_us = answer.grant.as_ref().map_or(0, |grant| FRESH_US.min(grant.lifetime_us));
             now_us < answer.at_us.saturating_add(fresh_us) && answer.address == address
         };
-        self.remembered(addressee, directory, |own| is_paused || own.is_some_and(is_fresh))
+        let cached = || self.remembered(addressee, directory, |own| is_paused || own.is_some_and(is_fresh));
+        match addressee.has_generated_password() {
+            true => cached(),
+            false => self.0.attempts.look_up(&addressee.guess(), cached),
+        }
     }
 
     /// Asks the service. Only a node that `is_current` does: any other might send the password of a stored user that it does not know.
@@ -116,16 +120,30 @@ impl LoginServices {
         directory: &Directory,
         is_current: bool,
     ) -> Result<Proved, LoginError> {
-        let remembered = || self.remembered(addressee, directory, |_| true);
-        let is_known = remembered().is_some();
-        if !is_known
-            && !self
-                .0
-                .attempts
-                .may_try(addressee.login.address, addressee.subject, Instant::now())
-        {
-            return Err(LoginError::TooManyAttempts);
+        let (attempts, guess) = (&self.0.attempts, addressee.guess());
+        let is_known = || self.remembered(addressee, directory, |_| true).is_some();
+        // An unknown generated password counts too: the service must not get any number of calls.
+        if !(addressee.has_generated_password() && is_known()) {
+            attempts.admit(&guess).await?;
         }
+        let is_known = is_known();
+        if is_known {
+            attempts.settle(&guess, true);
+        }
+        let proved = self.consult(addressee, directory, is_current, is_known).await;
+        // Also if the service is down: the answer still shows that this is not the remembered password.
+        attempts.settle(&guess, proved.is_ok());
+        proved
+    }
+
+    async fn consult(
+        &self,
+        addressee: Addressee<'_>,
+        directory: &Directory,
+        is_current: bool,
+        is_known: bool,
+    ) -> Result<Proved, LoginError> {
+        let remembered = || self.remembered(addressee, directory, |_| true);
         let has_grace = addressee.service.grace_us > 0;
         let outcome = match (is_current, is_known && has_grace) {
             (false, _) => None,
@@ -174,8 +192,7 @@ impl LoginServices {
 
     async fn ask(&self, addressee: Addressee<'_>, is_known: bool) -> Outcome {
         let (services, name, issuer) = (self.clone(), Arc::clone(addressee.name), Arc::clone(addressee.issuer));
-        let (key, password, subject) = (addressee.key(), addressee.fingerprint(), addressee.subject.to_owned());
-        let holder = addressee.holder();
+        let (key, password, holder) = (addressee.key(), addressee.fingerprint(), addressee.holder());
         let (address, grace_us) = (addressee.login.address.to_canonical(), addressee.service.grace_us);
         // The time of a revocation comes from the administrator's clock, which may be ahead.
         let now_us = self.0.rules.log_time_us();
@@ -194,7 +211,6 @@ impl LoginServices {
                 holder: None,
             };
             let Some(grant) = &answer.grant else {
-                services.0.attempts.fail(address, &subject, Instant::now());
                 // A late refusal also ends the answers that were given while it was awaited.
                 answer.at_us = at_us.max(services.0.rules.log_time_us());
                 services.0.answers.lock().refuse(key, answer, now_us);

@@ -10,6 +10,7 @@
 //! | [`cookies`] | logins by CouchDB's `_session` |
 //! | [`customers`] | tenants, quotas and shares of users who do not trust each other |
 //! | [`documents`] | the CouchDB protocol within the rules |
+//! | [`guesses`] | addresses that are blocked for wrong passwords |
 //! | [`escapes`] | clients' text in the log and on a terminal |
 //! | [`failover`] | rules that change while leaders are killed |
 //! | [`first_administrator`] | the moment from which the rules apply |
@@ -58,6 +59,7 @@ mod failover;
 mod first_administrator;
 pub(crate) mod former_passwords;
 mod forwarded;
+mod guesses;
 mod guest;
 mod history;
 mod joins;

@@ -90,7 +90,7 @@ impl Service {
         }
     }
 
-    pub(super) fn answer(&self, user: &str, status: u16, body: &str) {
+    pub(crate) fn answer(&self, user: &str, status: u16, body: &str) {
         let answer = (StatusCode::from_u16(status).unwrap(), body.to_owned());
         self.state.lock().answers.insert(user.to_owned(), Some(answer));
     }
