@@ -13,6 +13,7 @@ use std::path::Path;
 
 use super::foreign::{entries, is_journal, is_number};
 use super::partitions;
+use super::torn::UNCUT;
 use crate::StoreOpenError;
 
 pub(super) const VERSION: &str = "version";
@@ -67,13 +68,14 @@ fn is_blank(entry: &fs::DirEntry) -> io::Result<bool> {
         Some(KEYSPACES) => Ok(!entries(&entry.path())?.iter().any(|lsm| is_number(&lsm.file_name()))),
         Some(FIRST_JOURNAL) => is_file_of_zeros(&entry.path()),
         Some(partitions::FOLDERS) => Ok(false),
-        _ => Ok(!is_journal(entry)),
+        _ => Ok(!is_of_store(entry)),
     }
 }
 
 /// Whether `entry` of a store's directory is a part of that store.
 pub(crate) fn is_of_store(entry: &fs::DirEntry) -> bool {
     is_journal(entry)
+        || entry.file_name().to_string_lossy().starts_with(UNCUT)
         || matches!(
             entry.file_name().to_str(),
             Some(LOCK | VERSION | KEYSPACES | partitions::FOLDERS)

@@ -24,7 +24,7 @@ const START_BYTES: usize = 13;
 const ITEM_HEADER_BYTES: usize = 21;
 const END_BYTES: usize = 13;
 const CLEAR_BYTES: usize = 9;
-const MAGIC: &[u8] = b"FJL\x03";
+pub(super) const MAGIC: &[u8] = b"FJL\x03";
 
 /// A batch whose structure is complete.
 pub(super) struct Batch {

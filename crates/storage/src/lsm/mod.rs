@@ -67,6 +67,7 @@ use self::replacement::LsmReplacement;
 use self::scrub::FindLsm;
 use self::smoothing::Smoothing;
 use self::snapshot::LsmSnapshot;
+use self::torn::Uncut;
 use crate::{StoreOpenError, Stores};
 
 const CURRENT_KEY: &[u8] = b"current";
@@ -95,6 +96,8 @@ pub struct LsmStore {
     abandoned: Mutex<Option<Vec<Keyspace>>>,
     /// Earlier snapshots that may still be read. They are dropped here, so that no reader has to delete their tables.
     retired: Mutex<Vec<Arc<ContentsSnapshot>>>,
+    /// Kept until the first write. It is the last field, because it replaces the journal of `database` when it is dropped.
+    uncut: Mutex<Option<Uncut>>,
 }
 
 #[derive(Clone)]
@@ -159,13 +162,8 @@ impl LsmStore {
             let config = prepare_database(directory, layout, cache::create(cache_bytes), FILES_SHARE, 1)?;
             blocking::run_where_workers_yield(workers::THREAD_NAME, || Database::open(config))?
         };
-        let mut opened = open();
-        if matches!(opened, Err(fjall::Error::JournalRecovery(_)))
-            && torn::cut_torn_batch(directory).map_err(|error| StoreOpenError::of_io(directory, error))?
-        {
-            opened = open();
-        }
-        let database = opened.map_err(open_error)?;
+        let uncut = Uncut::set_aside(directory).map_err(|error| StoreOpenError::of_io(directory, error))?;
+        let database = open().map_err(open_error)?;
         let store = database
             .keyspace(STORE_LSM, KeyspaceCreateOptions::default)
             .map_err(open_error)?;
@@ -204,11 +202,17 @@ impl LsmStore {
             store,
             abandoned: Mutex::new(Some(abandoned)),
             retired: Mutex::default(),
+            uncut: Mutex::new(uncut),
         })
     }
 
     fn remove_abandoned(&self) -> Result<(), StoreError> {
         let mut abandoned = self.abandoned.lock();
+        let mut uncut = self.uncut.lock();
+        if let Some(journal) = &*uncut {
+            journal.discard().map_err(|error| store_error(error.into()))?;
+            *uncut = None;
+        }
         let Some(abandoned) = abandoned.take() else {
             return Ok(());
         };
