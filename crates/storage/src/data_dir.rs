@@ -60,6 +60,12 @@ pub enum DataDirError {
     /// The stored node id is invalid. Exit code 3.
     #[error("{0} does not contain a node id; the directory is damaged or belongs to another program")]
     Damaged(PathBuf),
+    /// The log belongs to another cluster. Exit code 3.
+    #[error(
+        "the data directory is damaged: {0}/log belongs to another cluster than the files `cluster-id` and `founding` beside it. Put \
+         this node's own files back. If they are lost, give it an empty data directory and replace the member, or restore a backup"
+    )]
+    ForeignLog(PathBuf),
     /// A restore was interrupted. Exit code 3.
     #[error("a restore into {0} was interrupted; repeat `banyanctl snapshot restore`, or empty the directory")]
     Restoring(PathBuf),
@@ -82,7 +88,12 @@ impl DataDirError {
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::OtherNode { .. } => 2,
-            Self::InUse { .. } | Self::Damaged(_) | Self::Restoring(_) | Self::Recovering(_) | Self::Io { .. } => 3,
+            Self::InUse { .. }
+            | Self::Damaged(_)
+            | Self::ForeignLog(_)
+            | Self::Restoring(_)
+            | Self::Recovering(_)
+            | Self::Io { .. } => 3,
         }
     }
 }
@@ -104,6 +115,9 @@ impl DataDir {
             .create(path)
             .map_err(failed)?;
         let lock = lock(path)?;
+        if identity::has_foreign_log(path) {
+            return Err(DataDirError::ForeignLog(path.to_owned()));
+        }
         identity::check_at_start(path, given).map_err(failed)?;
         let node_id = match (read_node_id(path)?, given) {
             (Some(kept), Some(given)) if kept != given => {

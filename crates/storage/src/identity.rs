@@ -55,6 +55,13 @@ impl Identity {
     }
 }
 
+/// Whether the log in `data_dir` was written in another cluster than both other files name. One of them alone may be damaged.
+pub(crate) fn has_foreign_log(data_dir: &Path) -> bool {
+    let copied = fs::read(data_dir.join(COPY)).ok().and_then(|copy| decode(&copy));
+    let differs = |(name, copied): (&&str, &Vec<u8>)| fs::read(data_dir.join(name)).is_ok_and(|found| found != *copied);
+    copied.is_some_and(|copied| FILES.iter().zip(&copied).skip(1).all(differs))
+}
+
 /// Restores a file that differs from the copy, in a directory that is locked. `given_id` is the node id in the settings.
 ///
 /// If several files differ, or the settings confirm another node id, the directory was put together by hand. Then the files stay, and the copy is

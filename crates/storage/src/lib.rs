@@ -21,6 +21,7 @@
 //! | [`os_error`] | errors of the operating system, and how to resolve them |
 //! | [`data_dir`] | the data directory: its lock and its node id |
 //! | [`identity`] | the checked copy of the files that name node and cluster |
+//! | [`owner`] | the cluster that a state belongs to |
 //! | [`in_place`] | repairs of single files |
 //! | [`verdict`] | the marks of a directory that has diverged, or is damaged |
 //! | [`repairs`], [`old_copies`] | the count of repairs, and the data that they have set aside |
@@ -36,6 +37,7 @@ pub mod lsm;
 pub mod old_copies;
 mod open_error;
 pub mod os_error;
+pub mod owner;
 pub mod repairs;
 mod stores;
 pub mod verdict;

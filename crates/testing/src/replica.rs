@@ -296,6 +296,7 @@ fn replica_settings() -> ReplicaSettings {
         },
         clock_jump_wait: Duration::ZERO,
         feature_level_max: FeatureLevel::KNOWN,
+        owner: None,
     }
 }
 

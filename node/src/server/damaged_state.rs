@@ -103,7 +103,7 @@ async fn run_stateless(settings: &Settings, components: &Components, reason: &st
     let random = Arc::clone(&components.random);
     let peers = Peers::new(node_id, identity.clone(), Arc::clone(&listeners.peer_net), random);
     let opening = StatelessReplica::open(
-        replica_settings(settings, components.random.next_u64()),
+        replica_settings(settings, Some(founding.owner()), components.random.next_u64()),
         &settings.data_dir,
         components.of_replica(),
         settings.catch_up_rate_max,

@@ -7,6 +7,7 @@ use banyan_service::components::Components;
 use banyan_settings::{Entry, Settings};
 use banyan_storage::disk::Disk;
 use banyan_storage::fatal::{Fatal, FatalError};
+use banyan_storage::owner::Owner;
 use banyan_storage::verdict::DirectoryVerdict;
 
 use super::founding::{Founder, Founding, Record};
@@ -57,6 +58,18 @@ pub(super) async fn enter(settings: &Settings, components: &Components) -> Resul
             data_dir.display()
         ))),
     }
+}
+
+/// The cluster of the data directory, if it has one.
+pub(super) fn owner(settings: &Settings, disk: &dyn Disk) -> Result<Option<Owner>, RunError> {
+    if let Some(founding) = Record::read(disk, &settings.data_dir)?
+        .as_ref()
+        .and_then(Record::founding)
+    {
+        return Ok(Some(founding.owner()));
+    }
+    let cluster_id = files::read_number(disk, &settings.data_dir.join(files::CLUSTER_ID))?;
+    Ok(cluster_id.map(Owner::of_cluster))
 }
 
 /// Whether the id in the data directory belongs to the node. On the new disk of a member, a start with its former settings stores the

@@ -148,6 +148,7 @@ impl Opened {
             Arc::clone(&listeners.peer_net),
             Arc::clone(&components.random),
         );
+        let owner = enter::owner(&settings, &*components.disk)?;
         let telemetry = Telemetry::start(&telemetry_settings(&settings), &components.clock, &components.random)
             .map_err(RunError::Tracing)?;
         // Before the replica, which passes every applied entry to them.
@@ -160,7 +161,7 @@ impl Opened {
             registry: registry.clone(),
         };
         let replica = Box::pin(Replica::open(
-            replica_settings(&settings, components.random.next_u64()),
+            replica_settings(&settings, owner, components.random.next_u64()),
             &settings.data_dir,
             &components.of_replica(),
             peers.clone(),

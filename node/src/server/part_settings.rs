@@ -22,6 +22,7 @@ use banyan_service::health::memory::MemorySettings;
 use banyan_service::{Identity, ServiceSettings};
 use banyan_settings::{Address, Entry, Settings};
 use banyan_storage::log::LogSettings;
+use banyan_storage::owner::Owner;
 
 use super::listeners::{Addresses, ClientListeners};
 
@@ -200,7 +201,7 @@ fn memory_settings(settings: &Settings) -> MemorySettings {
     }
 }
 
-pub(super) fn replica_settings(settings: &Settings, random: u64) -> ReplicaSettings {
+pub(super) fn replica_settings(settings: &Settings, owner: Option<Owner>, random: u64) -> ReplicaSettings {
     ReplicaSettings {
         node_id: settings.node_id,
         log: LogSettings {
@@ -223,5 +224,6 @@ pub(super) fn replica_settings(settings: &Settings, random: u64) -> ReplicaSetti
         },
         clock_jump_wait: Duration::from_secs(settings.clock_jump_wait_s),
         feature_level_max: settings.feature_level_max,
+        owner,
     }
 }

@@ -15,6 +15,7 @@ use banyan_core::store::{Store, WriteBatch};
 use banyan_runtime::files::private;
 use banyan_storage::disk::SystemDisk;
 use banyan_storage::lsm::LsmStore;
+use banyan_storage::owner::Owner;
 use bytes::Bytes;
 
 use super::{CACHE_BYTES, OfflineError};
@@ -107,6 +108,8 @@ impl NewDir {
         let digest = read_back(&self.temporary)?;
 
         let disk = Arc::new(SystemDisk);
+        let claimed = Owner::of_cluster(founding.cluster_id).claim(&*disk, &self.temporary);
+        claimed.map_err(|error| OfflineError::Refused(error.to_string()))?;
         let mark = CheckpointMark::new(disk, &self.temporary);
         mark.write(applied.index).map_err(OfflineError::io(&self.temporary))?;
         write_line(&self.temporary, "node-id", founding.node_id)?;

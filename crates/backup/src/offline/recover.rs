@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use banyan_consensus::apply::checkpoint_mark::CheckpointMark;
+use banyan_consensus::apply::ownership::{Evidence, ForeignState, check_owner};
 use banyan_consensus::founding::{members_of_state, row_of_entry};
 use banyan_consensus::replica::ClusterMember;
 use banyan_core::state::{AppliedId, Digest, ImageSum, State, StateSnapshot};
@@ -20,6 +21,7 @@ use banyan_storage::data_dir::{DataDir, DataDirError};
 use banyan_storage::disk::SystemDisk;
 use banyan_storage::log::{EntryId, EntryKind, Log, LogEntry, LogSettings};
 use banyan_storage::lsm::LsmStore;
+use banyan_storage::owner::Owner;
 use banyan_storage::verdict::DirectoryVerdict;
 use xxhash_rust::xxh3::Xxh3;
 
@@ -122,6 +124,8 @@ impl Recovery {
             .node_id()
             .ok_or_else(|| DataDirError::Damaged(path.join("node-id")))?;
         let cluster_id = read_cluster_id(path)?;
+        let foreign = |error: ForeignState| OfflineError::Damaged(error.to_string());
+        let has_owner = check_owner(&SystemDisk, path, Some(Owner::of_cluster(cluster_id))).map_err(foreign)?;
         let settings = LogSettings {
             thread: false,
             checkpoint_index: CheckpointMark::new(Arc::new(SystemDisk), path)
@@ -132,6 +136,15 @@ impl Recovery {
         let log = Log::open(Arc::new(SystemDisk), &path.join("log"), &settings, None)?;
         let store = LsmStore::open(&path.join("state"), CACHE_BYTES)?;
         let mut state = State::open(Arc::new(store))?;
+        let evidence = Evidence {
+            applied: state.applied(),
+            time_us: state.log_time_us(),
+            checkpointed: settings.checkpoint_index,
+            ends: log.ends()?,
+        };
+        if !has_owner && !evidence.fits(|index| Ok(log.read(index..index + 1, READ_BYTES)?.pop()))? {
+            return Err(foreign(ForeignState::of_other_log(path)));
+        }
         let checkpoint_index = check_fit(path, &state, &log)?;
         let committed_index = log.committed()?.map_or(0, |committed| committed.index);
         replay(&log, &mut state)?;

@@ -5,6 +5,7 @@
 //! | `state_machine` | openraft's state machine on `banyan_core::state` |
 //! | `state_lock` | the lock around that state, which no entry holds for long |
 //! | `opening` | opening the state, and checking that it fits the log |
+//! | `ownership` | refusing the state of another cluster |
 //! | `topic_cache` | loading the cache of the state after a start or a snapshot |
 //! | `read_ahead` | reading the topics of an entry from disk, many at a time |
 //! | `checkpoint` | writing the state to the store, and purging the log up to it |
@@ -22,6 +23,7 @@ pub(crate) mod compaction;
 pub mod digests;
 pub(crate) mod log_repair;
 pub(crate) mod opening;
+pub mod ownership;
 pub(crate) mod read_ahead;
 pub(crate) mod slow;
 pub(crate) mod state_lock;

@@ -7,21 +7,25 @@ use banyan_core::state::{AppliedId, OpenError, State};
 use banyan_storage::StoreOpenError;
 use banyan_storage::fatal::FatalError;
 use banyan_storage::lsm::rewrite_journals;
+use banyan_storage::owner::Owner;
 
 use super::checkpoint_mark::CheckpointMark;
+use super::ownership::{Evidence, ForeignState, check_owner};
 use crate::log_store::LogHandle;
 use crate::replica::{ReplicaComponents, ReplicaOpenError};
 
-/// Opens the state in the data directory `directory`, which also contains `log`.
+/// Opens the state in the data directory `directory`, which also contains `log` and belongs to `owner`.
 ///
 /// # Errors
-/// The store cannot be opened, is damaged, or does not match the log.
+/// The store cannot be opened, is damaged, does not match the log, or belongs to another cluster.
 pub(crate) fn open_state(
     directory: &Path,
     components: &ReplicaComponents,
     cache_bytes: u64,
     log: &LogHandle,
+    owner: Option<Owner>,
 ) -> Result<(State, CheckpointMark), ReplicaOpenError> {
+    let has_owner = check_owner(&*components.disk, directory, owner)?;
     let mark = CheckpointMark::new(Arc::clone(&components.disk), directory);
     let checkpointed = mark.read().map_err(|error| match error.raw_os_error() {
         Some(_) => ReplicaOpenError::Store(StoreOpenError::Io {
@@ -52,6 +56,15 @@ pub(crate) fn open_state(
         rewrite_journals(&*components.disk, &store_directory).map_err(of_store)?;
         state = open()?;
     }
+    let evidence = Evidence {
+        applied: state.applied(),
+        time_us: state.log_time_us(),
+        checkpointed,
+        ends: log.ends(),
+    };
+    if !has_owner && !evidence.fits(|index| Ok(log.read(index..index + 1)?.pop()))? {
+        return Err(ForeignState::of_other_log(directory).into());
+    }
     let applied_index = applied_index(&state);
     if applied_index < log.purged_index() {
         return Err(damaged(format!(
@@ -70,6 +83,9 @@ pub(crate) fn open_state(
         return Err(ReplicaOpenError::Damaged(format!(
             "the state ends at log index {applied_index}, but the log is missing"
         )));
+    }
+    if let Some(owner) = owner.filter(|owner| owner.founding_id.is_some()) {
+        owner.claim(&*components.disk, directory)?;
     }
     Ok((state, mark))
 }

@@ -63,7 +63,7 @@ impl DataDir {
     }
 
     fn open(&self) -> Result<(State, CheckpointMark), ReplicaOpenError> {
-        open_state(self.directory.path(), &self.components, 1 << 20, &self.log)
+        open_state(self.directory.path(), &self.components, 1 << 20, &self.log, None)
     }
 
     /// Applies the entries through `last` and writes a checkpoint. Its mark is written only if the sync succeeds.
@@ -137,7 +137,7 @@ async fn a_state_without_its_log_is_refused() {
     };
     let on_fatal = Arc::new(|error: &LogError| panic!("{error}"));
     let new = LogStore::open(Arc::new(SystemDisk), &log_directory, &settings, on_fatal).expect("a log");
-    let opened = open_state(data.directory.path(), &data.components, 1 << 20, &new.handle());
+    let opened = open_state(data.directory.path(), &data.components, 1 << 20, &new.handle(), None);
     let error = opened.err().expect("refused").to_string();
     assert!(error.contains("the log is missing"), "{error}");
 }

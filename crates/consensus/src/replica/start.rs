@@ -13,6 +13,7 @@ use banyan_runtime::clock::Clock;
 use banyan_storage::disk::Disk;
 use banyan_storage::fatal::{DAMAGE_REMEDY, Fatal, FatalError};
 use banyan_storage::log::{LogError, LogSettings};
+use banyan_storage::owner::Owner;
 use banyan_storage::{StoreOpenError, Stores};
 use openraft::errors::{InitializeError, RaftError};
 use openraft::{BasicNode, Raft};
@@ -26,6 +27,7 @@ use crate::apply::checkpoint_mark::CheckpointMark;
 use crate::apply::compaction;
 use crate::apply::log_repair;
 use crate::apply::opening::open_state;
+use crate::apply::ownership::ForeignState;
 use crate::apply::state_machine::{ApplyObserver, SharedState, StateMachine};
 use crate::apply::topic_cache::load_topic_cache;
 use crate::apply::verification::verify_at_start;
@@ -70,6 +72,8 @@ pub struct ReplicaSettings {
     pub clock_jump_wait: Duration,
     /// The highest feature level that this node supports.
     pub feature_level_max: FeatureLevel,
+    /// The cluster of the data directory, if it has one.
+    pub owner: Option<Owner>,
 }
 
 /// Why a replica could not be opened.
@@ -84,6 +88,9 @@ pub enum ReplicaOpenError {
     /// Log and store do not fit together, or contain contradictions.
     #[error("the data of this node is damaged: log and state do not fit together: {0}; {DAMAGE_REMEDY}")]
     Damaged(String),
+    /// The state belongs to another cluster.
+    #[error(transparent)]
+    Foreign(#[from] ForeignState),
     /// The cluster uses a feature level that this node does not support.
     #[error(transparent)]
     Level(#[from] UnknownLevel),
@@ -125,7 +132,7 @@ impl Replica {
     ) -> Result<Arc<Self>, ReplicaOpenError> {
         let log_store = open_log(&settings, directory, components, &fatal)?;
         let log = log_store.handle();
-        let (mut state, mark) = open_state(directory, components, settings.cache_bytes, &log)?;
+        let (mut state, mark) = open_state(directory, components, settings.cache_bytes, &log, settings.owner)?;
         state.feature_level().check(settings.feature_level_max)?;
         state.set_topic_cache_bytes(settings.topic_cache_bytes);
         let tasks = fatal.tasks();

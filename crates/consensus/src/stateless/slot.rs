@@ -64,7 +64,8 @@ impl Slot {
 
     /// Reads the whole state, and returns its damage, if any is left: the cause may have been a cable or the machine's memory.
     pub(super) fn check(&self) -> Result<Option<String>, ReplicaOpenError> {
-        match open_state(&self.data_dir, &self.components, self.settings.cache_bytes, &self.log) {
+        let ReplicaSettings { cache_bytes, owner, .. } = self.settings;
+        match open_state(&self.data_dir, &self.components, cache_bytes, &self.log, owner) {
             Ok((state, _)) => Ok(damage_of(state)?),
             Err(ReplicaOpenError::Fatal(FatalError::StateDamaged(reason))) => Ok(Some(reason)),
             Err(error) => Err(error),
@@ -103,6 +104,9 @@ impl Slot {
                 .stores
                 .open(&this.state_dir(), this.settings.cache_bytes);
             let store = store.map_err(|error| FatalError::Storage(error.to_string()))?;
+            if let Some(owner) = this.settings.owner {
+                owner.claim(&*this.components.disk, &this.data_dir)?;
+            }
             Ok((
                 Arc::clone(&store),
                 SnapshotInbox::new(store, Arc::clone(&this.intake), this.load_rate_max),

@@ -274,9 +274,12 @@ impl Founder {
         Ok(())
     }
 
-    /// Stores the founding, and opens the node to its peers.
+    /// Stores the founding, also with the state, and opens the node to its peers.
     pub(super) async fn enter(&self, founding: Founding) -> Result<(), RunError> {
         self.store(Record::Founded(founding.clone())).await?;
+        let (disk, data_dir) = (Arc::clone(&self.components.disk), self.settings.data_dir.clone());
+        let owner = founding.owner();
+        blocking::run(move || owner.claim(&*disk, &data_dir)).await?;
         self.activate(&founding).await
     }
 

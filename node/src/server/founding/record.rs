@@ -5,6 +5,7 @@ use std::path::Path;
 
 use banyan_peer::ClusterIds;
 use banyan_storage::disk::Disk;
+use banyan_storage::owner::Owner;
 use serde::{Deserialize, Serialize};
 
 use crate::server::{RunError, files};
@@ -43,6 +44,13 @@ impl Founding {
             plan,
             founders: BTreeMap::new(),
             addresses: BTreeMap::new(),
+        }
+    }
+
+    pub(in crate::server) const fn owner(&self) -> Owner {
+        Owner {
+            cluster_id: self.cluster_id,
+            founding_id: Some(self.id),
         }
     }
 

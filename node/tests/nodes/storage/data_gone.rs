@@ -89,6 +89,7 @@ fn stopped_cluster(is_of_earlier_version: bool) -> (Cluster, String) {
         for index in cluster.indexes() {
             fs::remove_file(cluster.data_dir(index).join("founding")).expect("the founding");
             fs::remove_file(cluster.data_dir(index).join("cluster-id")).expect("the id of the cluster");
+            fs::remove_file(cluster.data_dir(index).join("state/owner")).expect("the owner of the state");
         }
         cluster.start_all();
     }

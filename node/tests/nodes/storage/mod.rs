@@ -8,6 +8,7 @@
 //! | [`data_gone`] | nodes that restart with their old id and no data |
 //! | [`dispensable`] | old segments that are damaged or missing, and files of other programs |
 //! | [`flipped_bits`] | one flipped bit in each kind of file |
+//! | [`foreign`] | parts of another cluster, and files that a start must not cut |
 //! | [`large_checkpoint`] | checkpoints that are written as tables |
 //! | [`log_files`] | the files of the log under steady load |
 //! | [`repair`] | listed nodes that take a fresh copy under a new id |
@@ -21,6 +22,7 @@ mod damaged_state;
 mod data_gone;
 mod dispensable;
 mod flipped_bits;
+mod foreign;
 mod large_checkpoint;
 mod log_files;
 mod memory;

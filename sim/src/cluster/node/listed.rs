@@ -5,6 +5,7 @@ use std::path::Path;
 use banyan_settings::node_list::{JoinSecret, ListSettings, NodeList};
 use banyan_settings::{Entry, Settings};
 use banyan_storage::disk::Disk;
+use banyan_storage::owner;
 
 use super::{SimNode, peer_address};
 
@@ -37,6 +38,7 @@ impl SimNode {
                 .into_keys()
                 .filter(|path| path.starts_with(self.log_directory()));
             log.for_each(|path| disk.replace(&path, None));
+            disk.replace(&settings.data_dir.join(owner::FILE), None);
             self.stores.wipe();
         }
         settings.drain_on_stop_s = 5;

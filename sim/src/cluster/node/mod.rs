@@ -15,6 +15,7 @@ use banyan_service::components::Components;
 use banyan_settings::join_token::JoinToken;
 use banyan_settings::{Address, Entry, InitialMember, Settings};
 use banyan_storage::fatal::FatalError;
+use banyan_storage::owner;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
@@ -267,7 +268,8 @@ impl SimNode {
     /// Gives its data directory the form of version 0.2 while it is down: at its next start, it derives the cluster's id from its
     /// settings.
     pub fn forget_founding(&self) {
-        for path in [self.settings.data_dir.join("founding"), self.cluster_id_path()] {
+        let [founding, owner] = ["founding", owner::FILE].map(|name| self.settings.data_dir.join(name));
+        for path in [founding, owner, self.cluster_id_path()] {
             self.disk.memory().replace(&path, None);
         }
     }

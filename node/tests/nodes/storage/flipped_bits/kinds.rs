@@ -89,6 +89,7 @@ const OTHERS: &[&str] = &[
     "log/lock",
     "log/members",
     "state/lock",
+    "state/owner",
     "state/keyspaces/*/current",
     "state/keyspaces/1/v*",
     "views/*/lock",
