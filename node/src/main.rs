@@ -21,7 +21,7 @@ use banyan_core::store::seed_key_hashes;
 use banyan_function::ChildProcesses;
 use banyan_node::playground::{self, STOP_WHEN_STDIN_CLOSES};
 use banyan_node::server::{Ending, Node};
-use banyan_node::{allocator, logging, server};
+use banyan_node::{allocator, logging, server, user_secret};
 use banyan_runtime::clock::{Clock, SystemClock};
 use banyan_runtime::files::private;
 use banyan_runtime::net::Tcp;
@@ -172,6 +172,7 @@ fn run_node(matches: &ArgMatches) -> Result<(), Failure> {
     if server::stored_id_counts(&settings, &SystemDisk) {
         settings.node_id = data_dir.node_id().unwrap_or(given_id);
     }
+    user_secret::fill_in(&mut settings).map_err(|error| Failure::new(USAGE, error))?;
     processors::limit_by_memory(settings.memory_bytes.into_iter().chain(memory::available_bytes()).min());
     let components = Components {
         clock: Arc::new(SystemClock),

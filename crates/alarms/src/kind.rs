@@ -170,14 +170,16 @@ impl AlarmKind {
                 "The node has not applied log entries that were committed several seconds ago: its clients wait \
                  longer for answers."
             }
-            Unreachable => "The member does not answer: it is down, the network to it is interrupted, or TLS fails.",
+            Unreachable => {
+                "The member does not answer: it is down, the network to it is interrupted, TLS fails, or its join_secret differs."
+            }
             MembersDiffer => {
                 "The members are not the nodes of this node's list, and the leader cannot change that. The cluster may survive \
                  fewer failures than the list suggests."
             }
             InsecurePeers => {
                 "The cluster has users and rules, but the node accepts other nodes without certificates: any program \
-                 that reaches its peer port can read and write everything."
+                 on their network, or without a join_secret any that reaches its peer port, can read and write everything."
             }
             RulesUnenforced => {
                 "The cluster has users and access rules, but only observes them: every client can read and write all topics. Without an \

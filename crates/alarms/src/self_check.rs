@@ -166,7 +166,7 @@ impl SelfCheck {
         let directory = replica.directory();
         let has_rules = directory.mode() != Mode::Open;
         let address = self.alarms.0.settings.insecure_peer.as_ref().filter(|_| has_rules);
-        let detail = address.map(|address| format!("any node may connect to {address} (insecure_peers)"));
+        let detail = address.map(|address| format!("nodes connect to {address} without TLS (insecure_peers)"));
         self.alarms.set(AlarmKind::InsecurePeers, replica.node_id(), detail);
     }
 

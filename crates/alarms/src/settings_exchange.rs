@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use banyan_peer::{Peers, SecretMatch};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 
@@ -39,7 +40,13 @@ pub(crate) async fn run(alarms: Alarms, Watched { replica, peers, .. }: Watched)
                 reported.insert(id, settings);
             }
         }
-        alarms.set(AlarmKind::SettingsDiffer, node_id, difference(&reported, node_id));
+        let ids = Vec::from_iter(members.iter().map(|member| member.node_id));
+        let differences = [difference(&reported, node_id), secret_difference(peers, &ids)];
+        let detail = differences
+            .into_iter()
+            .flatten()
+            .reduce(|one, other| format!("{one}; {other}"));
+        alarms.set(AlarmKind::SettingsDiffer, node_id, detail);
         let pause = discard_limits(&reported, &voters).map_or(INTERVAL / 4, |_| PAUSE);
         tokio::select! {
             biased;
@@ -47,4 +54,18 @@ pub(crate) async fn run(alarms: Alarms, Watched { replica, peers, .. }: Watched)
             () = tokio::time::sleep(pause) => {}
         }
     }
+}
+
+/// Names the `members` whose secret differs from that of this node, unless it has a majority on its side.
+fn secret_difference(peers: &Peers, members: &[u64]) -> Option<String> {
+    let others = members.iter().filter(|id| **id != peers.local());
+    let compared = Vec::from_iter(others.filter_map(|id| Some((id, peers.secret_match(*id)?))));
+    let differing = compared.iter().filter(|(_, secret)| *secret != SecretMatch::Same);
+    let names = Vec::from_iter(differing.map(|(id, _)| format!("node {id}")));
+    (2 * names.len() > compared.len()).then(|| {
+        format!(
+            "join_secret differs from that of {}, which prevents feature level 8, and from then on their connections",
+            names.join(" and ")
+        )
+    })
 }

@@ -65,6 +65,8 @@ impl FeatureLevel {
     pub const FLOOR: Self = Self(7);
     /// The highest level that this program supports.
     pub const KNOWN: Self = Self(8);
+    /// Nodes accept only peers that prove their secret.
+    pub const PEER_SECRET: Self = Self(8);
 
     /// The level with this number; `None` for 0, which is not a level.
     #[must_use]

@@ -6,7 +6,7 @@ use banyan_core::planted::{Bug, planted};
 
 use crate::{Peers, outgoing};
 
-/// A process that does not answer in this time counts as ended. The handshake that waits for the result has twice as long.
+/// A process that does not answer in this time counts as ended. The opener that waits for the result has twice as long.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Peers {

@@ -47,6 +47,10 @@ pub(crate) enum FrameType {
     Ping = 10,
     /// Shows that the peer is alive.
     Pong = 11,
+    /// Answer to a hello: requests the proof of the secret.
+    Challenge = 12,
+    /// The proof of the secret.
+    Proof = 13,
 }
 
 impl FrameType {
@@ -63,6 +67,8 @@ impl FrameType {
             9 => Self::StreamClose,
             10 => Self::Ping,
             11 => Self::Pong,
+            12 => Self::Challenge,
+            13 => Self::Proof,
             _ => return None,
         })
     }

@@ -1,7 +1,8 @@
 //! The handshake at the start of every connection: identifies the opener and the purpose, and accepts or refuses it.
 //!
 //! The opener sends a hello, the other side answers with a welcome or a refusal, and a refused connection is closed.
-//! Both frames are small and bounded, so nothing is buffered for a program that is not a peer.
+//! In between, both [prove their secret](crate::secret). All these frames are small and bounded, so nothing is buffered for a program
+//! that is not a peer.
 //!
 //! Hello (33 bytes): magic `BNYN`, lowest protocol version u16, cluster id u64, own node id u64, requested node id u64
 //! (0 = any), purpose u8 (a channel, 253 to ask about the founding, 254 to join, 255 to identify the node), highest protocol version
@@ -16,6 +17,7 @@
 
 use std::io;
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
 use banyan_runtime::net::BoxStream;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -23,10 +25,15 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::data_loss::{DataLossCheck, Progress};
 use crate::frame::{FRAME_HEADER_BYTES, Frame, FrameError, FrameType};
-use crate::{Channel, ClusterIdentity, PeerHandler, Peers};
+use crate::secret::Proof;
+use crate::{Channel, ClusterIdentity, PeerHandler, PeerNet, Peers};
 
 /// Protocol versions that this program supports, for all communication between nodes.
-const PROTOCOL_VERSIONS: RangeInclusive<u16> = 3..=3;
+const PROTOCOL_VERSIONS: RangeInclusive<u16> = 3..=4;
+/// The first version with the proof of the secret.
+const PROOF_VERSION: u16 = 4;
+/// Longest time for a connection to open, and for each frame of its handshake.
+const STEP_TIMEOUT: Duration = Duration::from_secs(2);
 
 const MAGIC: u32 = u32::from_be_bytes(*b"BNYN");
 const HELLO_BYTES: usize = 33;
@@ -113,10 +120,15 @@ pub enum HandshakeRefusal {
     /// Another process runs under the id of the opener.
     #[error("the node is a copy of a member that still runs")]
     Duplicate,
+    /// The nodes have no secret in common.
+    #[error(
+        "the node has another `join_secret`: set the same on every node, also on loopback if their Unix users differ"
+    )]
+    Secret,
 }
 
 impl HandshakeRefusal {
-    const ALL: [Self; 10] = [
+    const ALL: [Self; 11] = [
         Self::NotAHello,
         Self::Version,
         Self::Cluster,
@@ -127,6 +139,7 @@ impl HandshakeRefusal {
         Self::DataGone,
         Self::NotFounded,
         Self::Duplicate,
+        Self::Secret,
     ];
 
     fn code(self) -> u8 {
@@ -161,6 +174,10 @@ pub(crate) enum HandshakeError {
     RolledBack(u64),
     #[error("the other side does not speak the peer protocol")]
     Unexpected,
+    #[error("a frame of the handshake was changed on its way")]
+    Forged,
+    #[error("the connection was opened without the proof of the secret, which the cluster requires by now")]
+    Outdated,
     #[error(
         "small packets pass, but a large one gets no answer: check the MTU of both machines and of the network between them"
     )]
@@ -230,23 +247,25 @@ fn settle(theirs: RangeInclusive<u16>, ours: &RangeInclusive<u16>) -> Option<u16
 }
 
 /// The node that has accepted a connection.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug)]
 pub(crate) struct Welcome {
     pub(crate) node_id: u64,
     /// Its process; 0 if unknown.
     pub(crate) process_id: u64,
     /// Whether it has no data yet.
     pub(crate) is_blank: bool,
+    pub(crate) proof: Proof,
 }
 
 /// Opens a connection: sends `hello` and returns the node that accepts it.
 ///
 /// # Errors
-/// The connection broke, or was refused. The caller sets the deadline.
+/// The connection broke, or was refused.
 pub(crate) async fn open(
     stream: &mut BoxStream,
     buffer: &mut BytesMut,
     hello: &Hello,
+    net: &PeerNet,
     data_loss_check: &dyn DataLossCheck,
 ) -> Result<Welcome, HandshakeError> {
     // Read first, so that the progress in the welcome is the later of the two.
@@ -254,7 +273,17 @@ pub(crate) async fn open(
     let mut said = hello.encode();
     said.kind = u8::from(data_loss_check.is_blank());
     write(stream, &said).await?;
-    let frame = read(stream, buffer).await?;
+    let first = read(stream, buffer).await?;
+    let (proof, frame) = match first.frame_type {
+        FrameType::Challenge => {
+            let proof = net.prove(stream, buffer, &said, &first).await?;
+            let frame = proof.unseal(read(stream, buffer).await?)?;
+            (proof, frame)
+        }
+        _ => (Proof::NONE, first),
+    };
+    // Before the answer is read: a refusal can stop this node for good.
+    net.check(&proof, hello.purpose).map_err(HandshakeError::Refused)?;
     match frame.frame_type {
         FrameType::Welcome => {
             let (node_id, [theirs, own]) = welcomed(&frame.body).ok_or(HandshakeError::Unexpected)?;
@@ -272,10 +301,14 @@ pub(crate) async fn open(
             if matches!(hello.purpose, Purpose::Channel(_)) && !data_loss_check.verify(own) {
                 return Err(HandshakeError::RolledBack(hello.from));
             }
+            if matches!(hello.purpose, Purpose::Channel(_)) {
+                net.follow_member(&proof);
+            }
             Ok(Welcome {
                 node_id,
                 process_id: frame.id,
                 is_blank,
+                proof,
             })
         }
         FrameType::Refusal => {
@@ -302,21 +335,27 @@ fn welcomed(mut body: &[u8]) -> Option<(u64, [Progress; 2])> {
 /// Answers the hello of an incoming connection; refuses it if it is not for node `local` of the cluster `identity`.
 ///
 /// # Errors
-/// The connection broke, or was refused (the opener has been notified). The caller sets the deadline.
+/// The connection broke, or was refused (the opener has been notified).
 pub(crate) async fn answer(
     stream: &mut BoxStream,
     buffer: &mut BytesMut,
     local: u64,
     identity: &ClusterIdentity,
+    net: &PeerNet,
     full: bool,
     handler: &dyn PeerHandler,
-) -> Result<Hello, HandshakeError> {
+) -> Result<(Hello, Proof), HandshakeError> {
     let data_loss_check = handler.data_loss_check();
-    let mut is_blank = false;
+    let (mut is_blank, mut proof) = (false, Proof::NONE);
     let hello = match read(stream, buffer).await {
         Ok(frame) => {
             is_blank = frame.kind == BLANK;
-            Hello::decode(&frame)
+            let hello = Hello::decode(&frame);
+            if hello.is_ok_and(|(_, version)| version >= PROOF_VERSION) {
+                proof = net.challenge(stream, buffer, &frame).await?;
+            }
+            // First, so that a stranger learns nothing about this node, and changes nothing in it.
+            hello.and_then(|(hello, version)| net.check(&proof, hello.purpose).map(|()| (hello, version)))
         }
         Err(HandshakeError::Frame(_)) => Err(HandshakeRefusal::NotAHello),
         Err(error) => return Err(error),
@@ -354,12 +393,19 @@ pub(crate) async fn answer(
             let mut welcome = Frame::new(FrameType::Welcome, body.freeze());
             welcome.id = handler.peers().map_or(0, Peers::process_id);
             welcome.kind = u8::from(data_loss_check.is_blank());
-            write(stream, &welcome).await?;
-            Ok(hello)
+            if matches!(hello.purpose, Purpose::Channel(_)) {
+                net.follow_member(&proof);
+            }
+            write(stream, &proof.seal(welcome)).await?;
+            Ok((hello, proof))
         }
         Err(refusal) => {
             let text = Bytes::from(refusal.to_string());
-            write(stream, &Frame::of(FrameType::Refusal, refusal.code(), 0, text)).await?;
+            write(
+                stream,
+                &proof.seal(Frame::of(FrameType::Refusal, refusal.code(), 0, text)),
+            )
+            .await?;
             Err(HandshakeError::Refused(refusal))
         }
     }
@@ -368,17 +414,27 @@ pub(crate) async fn answer(
 /// Sends a frame.
 ///
 /// # Errors
-/// The connection broke. The caller sets the deadline.
+/// The connection broke, or took longer than [`STEP_TIMEOUT`].
 pub(crate) async fn write(stream: &mut BoxStream, frame: &Frame) -> io::Result<()> {
     let mut bytes = BytesMut::with_capacity(frame.len());
     frame.encode_header(&mut bytes);
     bytes.extend_from_slice(&frame.body);
-    stream.write_all(&bytes).await?;
-    stream.flush().await
+    in_time(async {
+        stream.write_all(&bytes).await?;
+        stream.flush().await
+    })
+    .await
 }
 
-async fn read(stream: &mut BoxStream, buffer: &mut BytesMut) -> Result<Frame, HandshakeError> {
-    read_bounded(stream, buffer, HANDSHAKE_FRAME_BYTES_MAX).await
+/// Receives a frame of the handshake.
+pub(crate) async fn read(stream: &mut BoxStream, buffer: &mut BytesMut) -> Result<Frame, HandshakeError> {
+    in_time(read_bounded(stream, buffer, HANDSHAKE_FRAME_BYTES_MAX)).await
+}
+
+/// Ends `step` with an error after [`STEP_TIMEOUT`].
+pub(crate) async fn in_time<T, E: From<io::Error>>(step: impl Future<Output = Result<T, E>>) -> Result<T, E> {
+    let ended = tokio::time::timeout(STEP_TIMEOUT, step).await;
+    ended.unwrap_or_else(|_| Err(io::Error::from(io::ErrorKind::TimedOut).into()))
 }
 
 /// Receives a frame of at most `bytes_max`, header included.

@@ -1,9 +1,14 @@
 //! Both sides of the handshake, over a pipe.
 
 use std::assert_matches;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use banyan_runtime::net::Tcp;
+use banyan_runtime::random::SystemRandom;
+
 use super::*;
+use crate::SecretMatch;
 
 const HELLO: Hello = Hello {
     cluster_id: 9,
@@ -77,15 +82,160 @@ async fn shake_as(
     opener: &Known,
     other: &Known,
 ) -> (Result<u64, HandshakeError>, Result<Hello, HandshakeError>) {
+    let ((near, mut far), net) = (pipe(), strict(&["secret"]));
+    // The stream stays open, because the opener may refuse the welcome.
+    let (mut buffer, identity) = (BytesMut::new(), ClusterIdentity::from(9));
+    let answering = answer(&mut far, &mut buffer, 2, &identity, &net, false, other);
+    let (opened, answered) = tokio::join!(open_on(near, hello, &net, opener), answering);
+    (opened.map(|welcome| welcome.node_id), answered.map(|(hello, _)| hello))
+}
+
+fn pipe() -> (BoxStream, BoxStream) {
     let (near, far) = tokio::io::duplex(4096);
-    let (mut near, mut far) = (BoxStream::new(near), BoxStream::new(far));
-    let (mut near_buffer, mut far_buffer) = (BytesMut::new(), BytesMut::new());
+    (BoxStream::new(near), BoxStream::new(far))
+}
+
+/// A node below feature level 8 with these secrets, the current one first.
+fn lenient(secrets: &[&str]) -> PeerNet {
+    PeerNet::new(
+        Arc::new(Tcp),
+        Arc::new(SystemRandom),
+        secrets[0],
+        secrets.get(1).copied(),
+    )
+}
+
+fn strict(secrets: &[&str]) -> PeerNet {
+    let net = lenient(secrets);
+    net.require_proofs();
+    net
+}
+
+async fn open_on(mut stream: BoxStream, hello: Hello, net: &PeerNet, node: &Known) -> Result<Welcome, HandshakeError> {
+    open(&mut stream, &mut BytesMut::new(), &hello, net, node).await
+}
+
+async fn answer_on(mut stream: BoxStream, net: &PeerNet, node: &Known) -> Result<(Hello, Proof), HandshakeError> {
     let identity = ClusterIdentity::from(9);
-    let (opened, answered) = tokio::join!(
-        open(&mut near, &mut near_buffer, &hello, opener),
-        answer(&mut far, &mut far_buffer, 2, &identity, false, other)
+    answer(&mut stream, &mut BytesMut::new(), 2, &identity, net, false, node).await
+}
+
+/// The result at the opener.
+async fn shake_with(hello: Hello, opener: &PeerNet, other: &PeerNet) -> Result<SecretMatch, HandshakeRefusal> {
+    let ((near, far), node) = (pipe(), Known::default());
+    match tokio::join!(open_on(near, hello, opener, &node), answer_on(far, other, &node)) {
+        (Ok(welcome), Ok((_, proof))) if welcome.proof.secret == proof.secret => Ok(proof.secret.unwrap()),
+        (Err(HandshakeError::Refused(refusal)), _) => Err(refusal),
+        other => panic!("{other:?}"),
+    }
+}
+
+/// Runs a handshake of two strict nodes, and passes each of its five frames through `change`, with its number.
+async fn shake_through(opener: &Known, mut change: impl FnMut(usize, &mut Frame)) -> (bool, bool) {
+    let ((near, of_near), (of_far, far)) = (pipe(), pipe());
+    let (net, other) = (strict(&["secret"]), Known::default());
+    let relay = async {
+        let mut ends = [(of_near, BytesMut::new()), (of_far, BytesMut::new())];
+        for (number, from) in [0, 1, 0, 1, 1].into_iter().enumerate() {
+            let (stream, buffer) = &mut ends[from];
+            let Ok(mut frame) = read(stream, buffer).await else {
+                break;
+            };
+            change(number, &mut frame);
+            let _closed = write(&mut ends[1 - from].0, &frame).await;
+        }
+        ends
+    };
+    let (opened, answered, _) = tokio::join!(open_on(near, HELLO, &net, opener), answer_on(far, &net, &other), relay);
+    (opened.is_ok(), answered.is_ok())
+}
+
+#[tokio::test]
+async fn nodes_connect_if_they_share_a_secret() {
+    let refused = Err(HandshakeRefusal::Secret);
+    let cases: [(&[&str], &[&str], _); 7] = [
+        (&["new"], &["new"], Ok(SecretMatch::Same)),
+        (&["new", "old"], &["new", "old"], Ok(SecretMatch::Same)),
+        (&["new", "old"], &["old"], Ok(SecretMatch::Former)),
+        (&["new", "old"], &["old", "new"], Ok(SecretMatch::Former)),
+        (&["new", ""], &[""], Ok(SecretMatch::Former)),
+        (&["new"], &["old"], refused),
+        (&["new"], &[""], refused),
+    ];
+    for (one, other, expected) in cases {
+        for (opener, acceptor) in [(one, other), (other, one)] {
+            assert_eq!(shake_with(HELLO, &strict(opener), &lenient(acceptor)).await, expected);
+            assert_eq!(shake_with(HELLO, &lenient(opener), &strict(acceptor)).await, expected);
+        }
+    }
+}
+
+#[tokio::test]
+async fn only_members_may_differ_until_proofs_are_required() {
+    let (one, other) = (lenient(&["one"]), lenient(&["other"]));
+    assert_eq!(shake_with(HELLO, &one, &other).await, Ok(SecretMatch::Different));
+    for purpose in [Purpose::Join, Purpose::Founding] {
+        let shaken = shake_with(Hello { purpose, ..HELLO }, &one, &other).await;
+        assert_eq!(shaken, Err(HandshakeRefusal::Secret));
+    }
+    // A node of another cluster has the same secret, but another level.
+    let founding = Hello {
+        purpose: Purpose::Founding,
+        ..HELLO
+    };
+    shake_with(founding, &strict(&["other"]), &other).await.unwrap();
+    assert_eq!(shake_with(HELLO, &one, &other).await, Ok(SecretMatch::Different));
+    shake_with(HELLO, &strict(&["other"]), &other).await.unwrap();
+    assert_eq!(shake_with(HELLO, &one, &other).await, Err(HandshakeRefusal::Secret));
+}
+
+#[tokio::test]
+async fn no_frame_of_a_handshake_can_be_replayed_reflected_or_changed() {
+    let (node, mut recorded) = (Known::default(), Vec::new());
+    assert_eq!(
+        shake_through(&node, |_, frame| recorded.push(frame.clone())).await,
+        (true, true)
     );
-    (opened.map(|welcome| welcome.node_id), answered)
+    for (at, earlier) in recorded.iter().enumerate().skip(1) {
+        assert!(!earlier.body.windows(6).any(|bytes| bytes == b"secret"));
+        let replay = |number, frame: &mut Frame| {
+            if number == at {
+                frame.clone_from(earlier);
+            }
+        };
+        assert_eq!(shake_through(&node, replay).await, (false, at > 2), "frame {at}");
+    }
+    let mut tag = Bytes::new();
+    let reflect = |number, frame: &mut Frame| match number {
+        2 => tag = frame.body.slice(16..),
+        3 => frame.body = tag.clone(),
+        _ => {}
+    };
+    assert!(!shake_through(&node, reflect).await.0);
+    // The id of the opener, and its highest version.
+    for (at, byte) in [(21, 3), (32, 3)] {
+        let edit = |number, frame: &mut Frame| {
+            if number == 0 {
+                frame.body = [&frame.body[..at], &[byte], &frame.body[at + 1..]].concat().into();
+            }
+        };
+        assert_eq!(shake_through(&node, edit).await, (false, false), "byte {at}");
+    }
+}
+
+#[tokio::test]
+async fn a_refusal_without_a_proof_stops_no_node() {
+    let refusal = Frame::of(FrameType::Refusal, HandshakeRefusal::DataGone.code(), 0, Bytes::new());
+    for at in [1, 3, 4] {
+        let node = Known::default();
+        let replace = |number, frame: &mut Frame| {
+            if number == at {
+                frame.clone_from(&refusal);
+            }
+        };
+        assert!(!shake_through(&node, replace).await.0);
+        assert!(!node.is_notified.load(Ordering::Relaxed), "frame {at}");
+    }
 }
 
 async fn refusal_of(hello: Hello) -> HandshakeRefusal {
@@ -174,7 +324,7 @@ async fn a_node_without_a_witnessed_vote_or_entry_gets_no_connection() {
 #[test]
 fn a_hello_is_checked_field_by_field() {
     let good = HELLO.encode();
-    assert_eq!(Hello::decode(&good), Ok((HELLO, 3)));
+    assert_eq!(Hello::decode(&good), Ok((HELLO, 4)));
     let with = |at: usize, byte: u8| {
         let mut body = good.body.to_vec();
         body[at] = byte;
@@ -185,8 +335,9 @@ fn a_hello_is_checked_field_by_field() {
     };
     assert_eq!(with(0, b'X'), Err(HandshakeRefusal::NotAHello));
     assert_eq!(with(5, 99), Err(HandshakeRefusal::Version), "only later versions");
-    assert_eq!(with(5, 0), Ok((HELLO, 3)), "earlier ones too");
-    assert_eq!(with(32, 7), Ok((HELLO, 3)), "later ones too");
+    assert_eq!(with(5, 0), Ok((HELLO, 4)), "earlier ones too");
+    assert_eq!(with(32, 7), Ok((HELLO, 4)), "later ones too");
+    assert_eq!(with(32, 3), Ok((HELLO, 3)), "0.6");
     for highest in 0..3 {
         assert_eq!(with(32, highest), Err(HandshakeRefusal::Version), "only earlier ones");
     }

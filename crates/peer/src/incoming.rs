@@ -26,10 +26,8 @@ use crate::handshake::{HandshakeError, HandshakeRefusal, Purpose};
 use crate::outbox::Outbox;
 use crate::round_trip::RoundTrip;
 use crate::stream::StreamTable;
-use crate::{Channel, ClusterIdentity, PeerError, PeerHandler, Progress, connection, handshake, join};
+use crate::{Channel, ClusterIdentity, PeerError, PeerHandler, PeerNet, Progress, connection, handshake, join};
 
-/// Longest time for the first frame of a connection.
-const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of connections, including those that will be refused.
 const CONNECTIONS_MAX: usize = 256;
 /// Maximum number of concurrent requests per connection.
@@ -47,12 +45,14 @@ pub async fn serve(
     mut listener: Box<dyn Listener>,
     local: u64,
     identity: impl Into<ClusterIdentity>,
+    net: PeerNet,
     handler: Arc<dyn PeerHandler>,
     shutdown: CancellationToken,
 ) {
     let shared = Arc::new(Incoming {
         local,
         identity: identity.into(),
+        net,
         handler,
         shutdown: shutdown.clone(),
         current: Mutex::default(),
@@ -95,6 +95,7 @@ pub async fn serve(
 struct Incoming {
     local: u64,
     identity: ClusterIdentity,
+    net: PeerNet,
     handler: Arc<dyn PeerHandler>,
     shutdown: CancellationToken,
     /// The connection of each channel of each node. A newer one replaces it: the node no longer uses the older one.
@@ -128,13 +129,11 @@ impl Incoming {
             &mut buffer,
             self.local,
             &self.identity,
+            &self.net,
             full,
             &*self.handler,
         );
-        let hello = match tokio::time::timeout(HELLO_TIMEOUT, answered).await {
-            Ok(hello) => hello?,
-            Err(_) => return Err(std::io::Error::from(std::io::ErrorKind::TimedOut).into()),
-        };
+        let (hello, proof) = answered.await?;
         let channel = match hello.purpose {
             Purpose::Channel(channel) => channel,
             Purpose::Identify => return Ok(None),
@@ -142,7 +141,7 @@ impl Incoming {
                 let Ok(_permit) = self.joins.try_acquire() else {
                     return Ok(None);
                 };
-                return join::answer(&mut stream, &mut buffer, &hello, &*self.handler)
+                return join::answer(&mut stream, &mut buffer, &hello, &proof, &*self.handler)
                     .await
                     .map(|()| None);
             }
@@ -157,6 +156,7 @@ impl Incoming {
         let end = tokio::select! {
             biased;
             () = replaced.cancelled() => None,
+            () = self.net.outdates(&proof) => None,
             end = self.converse(hello.from, channel, stream, buffer) => Some(end),
         };
         let mut current = self.current.lock();

@@ -4,18 +4,17 @@
 
 use std::time::Duration;
 
-use banyan_runtime::net::{BoxStream, Net};
+use banyan_runtime::net::BoxStream;
 use bytes::{Bytes, BytesMut};
 
 use crate::data_loss::NoDataLossCheck;
 use crate::frame::{FRAME_HEADER_BYTES, Frame, FrameType, Status};
 use crate::handshake::{HandshakeError, HandshakeRefusal, Hello, Purpose};
-use crate::{PeerHandler, handshake};
+use crate::secret::Proof;
+use crate::{PeerHandler, PeerNet, handshake};
 
 /// Largest request and response, bytes: room for two lists of nodes.
 const FRAME_BYTES_MAX: usize = FRAME_HEADER_BYTES + 32 * 1024;
-/// Time for the request to arrive after the hello.
-const QUESTION_TIMEOUT: Duration = Duration::from_secs(2);
 /// Longest time until the response.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -56,17 +55,29 @@ pub struct Question<'a> {
     pub timeout: Duration,
 }
 
+/// The response to a [`Question`].
+#[derive(Debug, Clone)]
+pub struct Reply {
+    /// Its contents.
+    pub body: Bytes,
+    /// Whether its sender has the secret of this node. Nodes of 0.6 cannot prove that.
+    pub is_proven: bool,
+}
+
 impl Question<'_> {
     /// Sends the request `body`, and waits for the response.
     ///
     /// # Errors
     /// [`JoinError`].
-    pub async fn ask(&self, net: &dyn Net, body: Bytes) -> Result<Bytes, JoinError> {
+    pub async fn ask(&self, net: &PeerNet, body: Bytes) -> Result<Reply, JoinError> {
         let unreachable = |reason: &dyn std::fmt::Display| JoinError::Unreachable(reason.to_string());
         match tokio::time::timeout(self.timeout, self.exchange(net, body)).await {
-            Ok(Ok(response)) => match Status::from_u8(response.kind) {
+            Ok(Ok((response, is_proven))) => match Status::from_u8(response.kind) {
                 _ if response.frame_type != FrameType::Response => Err(unreachable(&HandshakeError::Unexpected)),
-                Some(Status::Ok) => Ok(response.body),
+                Some(Status::Ok) => Ok(Reply {
+                    body: response.body,
+                    is_proven,
+                }),
                 _ => Err(unreachable(&String::from_utf8_lossy(&response.body))),
             },
             Ok(Err(HandshakeError::Refused(refusal))) => Err(JoinError::Refused(refusal)),
@@ -75,7 +86,7 @@ impl Question<'_> {
         }
     }
 
-    async fn exchange(&self, net: &dyn Net, body: Bytes) -> Result<Frame, HandshakeError> {
+    async fn exchange(&self, net: &PeerNet, body: Bytes) -> Result<(Frame, bool), HandshakeError> {
         let mut stream = net.connect(self.address).await?;
         let mut buffer = BytesMut::new();
         let hello = Hello {
@@ -88,7 +99,9 @@ impl Question<'_> {
                 Topic::Founding => Purpose::Founding,
             },
         };
-        handshake::open(&mut stream, &mut buffer, &hello, &NoDataLossCheck).await?;
+        let proof = handshake::open(&mut stream, &mut buffer, &hello, net, &NoDataLossCheck)
+            .await?
+            .proof;
         let request = Frame {
             frame_type: FrameType::Request,
             kind: 0,
@@ -96,8 +109,9 @@ impl Question<'_> {
             timeout_ms: u32::try_from(self.timeout.as_millis()).unwrap_or(u32::MAX),
             body,
         };
-        handshake::write(&mut stream, &request).await?;
-        handshake::read_bounded(&mut stream, &mut buffer, FRAME_BYTES_MAX).await
+        handshake::write(&mut stream, &proof.seal(request)).await?;
+        let response = handshake::read_bounded(&mut stream, &mut buffer, FRAME_BYTES_MAX).await?;
+        Ok((proof.unseal(response)?, proof.is_valid()))
     }
 }
 
@@ -109,13 +123,11 @@ pub(crate) async fn answer(
     stream: &mut BoxStream,
     buffer: &mut BytesMut,
     hello: &Hello,
+    proof: &Proof,
     handler: &dyn PeerHandler,
 ) -> Result<(), HandshakeError> {
-    let timed_out = || std::io::Error::from(std::io::ErrorKind::TimedOut);
-    let question = handshake::read_bounded(stream, buffer, FRAME_BYTES_MAX);
-    let question = tokio::time::timeout(QUESTION_TIMEOUT, question)
-        .await
-        .map_err(|_| timed_out())??;
+    let question = handshake::in_time(handshake::read_bounded(stream, buffer, FRAME_BYTES_MAX)).await?;
+    let question = proof.unseal(question)?;
     if question.frame_type != FrameType::Request {
         return Err(HandshakeError::Unexpected);
     }
@@ -130,8 +142,5 @@ pub(crate) async fn answer(
         Err(_) => (Status::Failed, Bytes::from_static(b"no answer in time")),
     };
     let response = Frame::of(FrameType::Response, status as u8, question.id, body);
-    tokio::time::timeout(QUESTION_TIMEOUT, handshake::write(stream, &response))
-        .await
-        .map_err(|_| timed_out())??;
-    Ok(())
+    Ok(handshake::write(stream, &proof.seal(response)).await?)
 }

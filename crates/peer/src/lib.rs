@@ -10,6 +10,7 @@
 //! |---|---|
 //! | `frame` | length-delimited frames with checksums |
 //! | `handshake` | identity and purpose of a new connection, and whether it is accepted |
+//! | `secret` | [`PeerNet`]: the proof that both sides have the same secret |
 //! | `outbox` | bounded queue of frames to write |
 //! | `connection` | reading and writing frames, detecting an unreachable peer |
 //! | `stream` | [`PeerStream`]: messages in order in both directions |
@@ -41,6 +42,7 @@ mod outgoing;
 mod peer_test;
 mod request;
 mod round_trip;
+mod secret;
 mod stream;
 pub mod wire;
 
@@ -49,8 +51,6 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use banyan_core::planted::{Bug, planted};
-use banyan_runtime::net::Net;
-use banyan_runtime::random::Random;
 use banyan_runtime::simulation;
 use banyan_runtime::simulation::FaultPoint;
 use bytes::Bytes;
@@ -64,9 +64,10 @@ pub use self::frame::FrameError;
 pub use self::handshake::HandshakeRefusal;
 pub use self::identity::{ClusterIdentity, ClusterIds};
 pub use self::incoming::serve;
-pub use self::join::{JoinError, Question, Topic};
+pub use self::join::{JoinError, Question, Reply, Topic};
 use self::outgoing::{Connection, Link, LinkContext};
 pub use self::request::{Codec, Request, Response};
+pub use self::secret::{PeerNet, SecretMatch};
 pub use self::stream::{PeerStream, STREAM_QUEUE_BYTES_MAX, StreamReceiver, StreamSender};
 
 /// The purpose of a connection. Channels of one pair of nodes are separate connections and do not delay each other.
@@ -203,16 +204,15 @@ impl Node {
 }
 
 impl Peers {
-    /// The peers of node `local`, initially none. Connects through `net`; `random` spreads attempts to reconnect.
+    /// The peers of node `local`, initially none.
     #[must_use]
-    pub fn new(local: u64, identity: impl Into<ClusterIdentity>, net: Arc<dyn Net>, random: Arc<dyn Random>) -> Self {
+    pub fn new(local: u64, identity: impl Into<ClusterIdentity>, net: PeerNet) -> Self {
         let context = Arc::new(LinkContext {
             local,
-            process_id: random.next_u64() | 1,
+            process_id: net.random().next_u64() | 1,
             processes: Mutex::default(),
             identity: identity.into(),
             net,
-            random,
             removed: watch::Sender::new(false),
             data_loss_check: OnceLock::new(),
         });
@@ -341,6 +341,13 @@ impl Peers {
     #[must_use]
     pub fn is_connected(&self, to: u64, channel: Channel) -> bool {
         self.link(to, channel).is_ok_and(|link| link.connection().is_some())
+    }
+
+    /// How the secret of `to` compares with that of this node, by the open connection or the last attempt. `None` if it is unreachable for
+    /// another reason, or too old for a proof. Connects if necessary.
+    #[must_use]
+    pub fn secret_match(&self, to: u64) -> Option<SecretMatch> {
+        self.link(to, Channel::Control).ok()?.secret_match()
     }
 
     /// Follows whether the machine of the member `to` refuses connections: no process of the node runs there. Connects if necessary.

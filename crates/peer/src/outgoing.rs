@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use banyan_runtime::backoff::Backoff;
 use banyan_runtime::log_limit::LogLimit;
-use banyan_runtime::net::{BoxStream, Net};
-use banyan_runtime::random::Random;
+use banyan_runtime::net::BoxStream;
 use banyan_runtime::tasks::spawn;
 use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
@@ -22,10 +21,8 @@ use crate::handshake::{HandshakeError, HandshakeRefusal, Hello, Purpose, Welcome
 use crate::outbox::Outbox;
 use crate::round_trip::RoundTrip;
 use crate::stream::{PeerStream, StreamTable};
-use crate::{Channel, ClusterIdentity, PeerError, connection, handshake};
+use crate::{Channel, ClusterIdentity, PeerError, PeerNet, SecretMatch, connection, handshake};
 
-/// Time limit for connecting and the handshake.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Waits between failed attempts.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(25), Duration::from_millis(500));
 /// Wait after a refusal, which only an operator can resolve.
@@ -41,8 +38,7 @@ pub(crate) struct LinkContext {
     /// The process of each other node that was last connected.
     pub(crate) processes: Mutex<BTreeMap<u64, u64>>,
     pub(crate) identity: ClusterIdentity,
-    pub(crate) net: Arc<dyn Net>,
-    pub(crate) random: Arc<dyn Random>,
+    pub(crate) net: PeerNet,
     /// Whether another node has reported that this one was removed from the cluster.
     pub(crate) removed: watch::Sender<bool>,
     pub(crate) data_loss_check: OnceLock<Arc<dyn DataLossCheck>>,
@@ -70,6 +66,8 @@ struct State {
     /// Number of failed attempts.
     failures: u64,
     error: String,
+    /// By the open connection, or by the last attempt.
+    secret: Option<SecretMatch>,
 }
 
 impl Link {
@@ -121,17 +119,23 @@ impl Link {
         Some(self.state.borrow().error.clone()).filter(|error| !error.is_empty())
     }
 
-    fn up(&self, connection: Arc<Connection>) {
-        self.state
-            .send_modify(|state| (state.connection, state.error) = (Some(connection), String::new()));
+    pub(crate) fn secret_match(&self) -> Option<SecretMatch> {
+        self.state.borrow().secret
+    }
+
+    fn up(&self, connection: Arc<Connection>, secret: Option<SecretMatch>) {
+        self.state.send_modify(|state| {
+            (state.connection, state.error, state.secret) = (Some(connection), String::new(), secret)
+        });
         self.refused.send_replace(false);
         self.epoch.send_modify(|epoch| *epoch += 1);
     }
 
-    fn failed(&self, error: String) {
+    fn failed(&self, error: String, secret: Option<SecretMatch>) {
         self.state.send_modify(|state| {
             state.failures += 1;
             state.error = error;
+            state.secret = secret;
         });
     }
 }
@@ -170,7 +174,8 @@ async fn maintain(
                     if !is_early && let Some(more) = log.pass() {
                         tracing::warn!(peer = to, lane = ?channel, address = target, %error, more, "peer unreachable");
                     }
-                    link.failed(error.to_string());
+                    let is_of_secret = matches!(error, HandshakeError::Refused(HandshakeRefusal::Secret));
+                    link.failed(error.to_string(), is_of_secret.then_some(SecretMatch::Different));
                     link.refused.send_replace(is_refused(&error));
                     let wait = backoff.next_wait();
                     match error {
@@ -187,7 +192,7 @@ async fn maintain(
                 }
             };
             // Half to one and a half times, so that nodes do not reconnect at the same time.
-            let jitter = 512 + (context.random.next_u64() % 1024) as u32;
+            let jitter = 512 + (context.net.random().next_u64() % 1024) as u32;
             tokio::time::sleep(wait * jitter / 1024).await;
         };
         tokio::select! {
@@ -201,7 +206,7 @@ async fn maintain(
             () = attempt => {}
         }
     }
-    link.failed("the node is no longer a peer".to_owned());
+    link.failed("the node is no longer a peer".to_owned(), None);
 }
 
 /// Connects once and serves the connection until it ends. Cancelling closes it.
@@ -232,11 +237,15 @@ async fn session(
         link,
         connection: &connection,
     };
-    link.up(Arc::clone(&connection));
+    link.up(Arc::clone(&connection), welcome.proof.secret);
     tracing::debug!(peer = to, lane = ?channel, address, "connected to a peer");
     let take = |frame| connection.on_frame(frame);
     let (outbox, round_trip) = (&connection.outbox, &connection.round_trip);
-    Ok(connection::drive(stream, buffer, outbox, round_trip, liveness, take).await)
+    tokio::select! {
+        biased;
+        () = context.net.outdates(&welcome.proof) => Err(HandshakeError::Outdated),
+        end = connection::drive(stream, buffer, outbox, round_trip, liveness, take) => Ok(end),
+    }
 }
 
 /// Whether nothing listens at the address.
@@ -249,20 +258,13 @@ async fn connect(
     address: &str,
     hello: &Hello,
 ) -> Result<(BoxStream, BytesMut, Welcome), HandshakeError> {
-    let connect = async {
-        let mut stream = context.net.connect(address).await?;
-        let mut buffer = BytesMut::new();
-        let welcome = handshake::open(&mut stream, &mut buffer, hello, context.data_loss_check()).await?;
-        Ok((stream, buffer, welcome))
-    };
-    let connected = match tokio::time::timeout(CONNECT_TIMEOUT, connect).await {
-        Ok(connected) => connected,
-        Err(_) => Err(std::io::Error::from(std::io::ErrorKind::TimedOut).into()),
-    };
-    if matches!(connected, Err(HandshakeError::Refused(HandshakeRefusal::Removed))) {
+    let mut stream = handshake::in_time(context.net.connect(address)).await?;
+    let mut buffer = BytesMut::new();
+    let opened = handshake::open(&mut stream, &mut buffer, hello, &context.net, context.data_loss_check()).await;
+    if matches!(opened, Err(HandshakeError::Refused(HandshakeRefusal::Removed))) {
         context.removed.send_replace(true);
     }
-    connected
+    Ok((stream, buffer, opened?))
 }
 
 /// Returns the node that listens at `address`.
@@ -288,7 +290,9 @@ struct UpGuard<'a> {
 
 impl Drop for UpGuard<'_> {
     fn drop(&mut self) {
-        self.link.state.send_modify(|state| state.connection = None);
+        self.link
+            .state
+            .send_modify(|state| (state.connection, state.secret) = (None, None));
         self.connection.close();
     }
 }

@@ -4,7 +4,8 @@ use std::assert_matches;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use banyan_core::limits::PEER_FRAME_BYTES_MAX;
-use banyan_runtime::net::Tcp;
+use banyan_runtime::net::{Net, Tcp};
+use banyan_runtime::random::{Random, SystemRandom};
 use bytes::{BufMut, BytesMut};
 use futures_util::{FutureExt, StreamExt};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -74,6 +75,7 @@ impl PeerHandler for Handler {
 
 struct Server {
     address: String,
+    net: PeerNet,
     handler: Arc<Handler>,
     messages: mpsc::UnboundedReceiver<(u64, u8, Bytes)>,
     shutdown: CancellationToken,
@@ -94,15 +96,18 @@ impl Server {
             requests: AtomicU64::new(0),
         });
         let shutdown = CancellationToken::new();
+        let net = net_with("");
         let served = serve(
             listener,
             node,
             CLUSTER,
+            net.clone(),
             Arc::clone(&handler) as Arc<dyn PeerHandler>,
             shutdown.clone(),
         );
         Self {
             address,
+            net,
             handler,
             messages,
             shutdown,
@@ -121,12 +126,12 @@ impl Server {
 }
 
 fn peers(local: u64, cluster_id: u64, net: impl Net + 'static) -> Peers {
-    Peers::new(
-        local,
-        cluster_id,
-        Arc::new(net),
-        Arc::new(Counter(AtomicU64::new(local))),
-    )
+    let random = Arc::new(Counter(AtomicU64::new(local)));
+    Peers::new(local, cluster_id, PeerNet::new(Arc::new(net), random, "", None))
+}
+
+fn net_with(secret: &str) -> PeerNet {
+    PeerNet::new(Arc::new(Tcp), Arc::new(SystemRandom), secret, None)
 }
 
 async fn pair() -> (Peers, Server) {
@@ -285,7 +290,32 @@ async fn strangers_are_refused() {
     assert!(peers(1, 78, Tcp).identify(&server.address, LONG).await.is_err());
 }
 
-/// A raw connection that has completed the handshake as node 1.
+#[tokio::test]
+async fn connections_without_a_proof_end_when_either_side_requires_one() {
+    for opener_requires in [false, true] {
+        let (server, net) = (Server::start(2).await, net_with("another secret"));
+        let (stranger, member) = (Peers::new(1, CLUSTER, net.clone()), peers(3, CLUSTER, Tcp));
+        for peers in [&stranger, &member] {
+            peers.set_address(2, server.address.clone());
+            ask(peers, ECHO, "before").await.unwrap();
+        }
+        assert_eq!(stranger.secret_match(2), Some(SecretMatch::Different));
+        assert_eq!(member.secret_match(2), Some(SecretMatch::Same));
+        let requiring = if opener_requires { &net } else { &server.net };
+        requiring.require_proofs();
+        let refusal = PeerError::Unreachable(HandshakeRefusal::Secret.to_string());
+        loop {
+            let answer = ask(&stranger, ECHO, "after").await;
+            if answer.unwrap_err() == refusal {
+                break;
+            }
+        }
+        ask(&member, ECHO, "after").await.unwrap();
+        assert_eq!(*member.link_epoch(2, Channel::Control).borrow(), 1);
+    }
+}
+
+/// A raw connection that has completed the handshake as node 1, in version 3.
 async fn raw(server: &Server) -> TcpStream {
     let mut stream = TcpStream::connect(&server.address).await.unwrap();
     let hello = Hello {
@@ -295,7 +325,9 @@ async fn raw(server: &Server) -> TcpStream {
         purpose: Purpose::Channel(Channel::Control),
         process_id: 0,
     };
-    stream.write_all(&encode(&hello.encode())).await.unwrap();
+    let mut hello = hello.encode();
+    hello.body = [&hello.body[..32], &[3]].concat().into();
+    stream.write_all(&encode(&hello)).await.unwrap();
     let mut welcome = [0; FRAME_HEADER_BYTES + 8 + 2 + 2 * 16];
     stream.read_exact(&mut welcome).await.unwrap();
     stream

@@ -14,6 +14,7 @@ use banyan_runtime::net::tls::TlsFiles;
 use crate::field::Field;
 pub use crate::key::{Key, Kind};
 use crate::key::{bytes, list, number, one_of, switch, text};
+use crate::node_list::JoinSecret;
 use crate::value::Values;
 use crate::{Address, ClientListener, Entry, LogFormat, PageOrigin, Remotes, TlsSettings};
 
@@ -174,7 +175,10 @@ settings! {
         NODES_FILE = nodes_file, text(None), example "/etc/banyan/nodes",
             "Same as `nodes`, from a file with one address on each line; reloaded when it changes";
         JOIN_SECRET = join_secret, text(None), example "at least 16 random characters",
-            "Secret that all of `nodes` share; required if they have no `peer_certificate` and are not on loopback";
+            "Secret that the nodes prove to each other, the same on all. If not set, nodes on loopback without `peer_certificate` \
+             share a private file of their Unix user; other `nodes` need one of the two";
+        FORMER_JOIN_SECRET = former_join_secret, text(None), example "none",
+            "The previous `join_secret`, or `none`, which is also accepted while the nodes restart with a new one. Remove it afterwards";
         BOOTSTRAP = bootstrap, switch(), example true,
             "Create a new cluster from `members` if `data_dir` is empty, once all of them have answered that they have none";
         BOOTSTRAP_MAJORITY = bootstrap_majority: bool, switch(), example true,
@@ -207,7 +211,7 @@ settings! {
         PEER_CA = peer_ca, text(None), example "/etc/banyan/nodes-ca.crt",
             "CA certificate file for the certificates of all nodes (PEM); use a CA that signs nothing else";
         INSECURE_PEERS = insecure_peers: bool, switch(), example true,
-            "Accept unauthenticated peers on non-loopback addresses";
+            "Accept peers without TLS on non-loopback addresses";
         WRITE_TIMEOUT_MS = write_timeout_ms: u64, number(10_000, 100..=600_000), example 10000,
             "Longest time that a write waits for its result, milliseconds";
         HEARTBEAT_MS = heartbeat_ms: u64, number(100, 5..=60_000), example 100,
@@ -410,6 +414,10 @@ settings! {
         http_advertise: Option<PageOrigin>,
         /// Certificates with which nodes authenticate each other: `peer_certificate`, `peer_key`, `peer_ca`.
         peer_tls: Option<TlsFiles>,
+        /// The secret that this node proves to its peers. Empty if it has none.
+        join_secret: JoinSecret,
+        /// The secret that it accepts too. Empty stands for `none`.
+        former_join_secret: Option<JoinSecret>,
         /// How the node enters a cluster.
         entry: Entry,
         /// Whether `heartbeat_ms` or an election timeout was set. If so, none of them grows with the round trip to the

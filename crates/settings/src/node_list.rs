@@ -18,7 +18,7 @@ pub struct ListSettings {
     pub nodes: NodeList,
     /// The file that contains later lists.
     pub file: Option<PathBuf>,
-    /// Empty if it is not set.
+    /// `join_secret` as it is written, by which nodes of 0.6 sign their reports. Empty if it is not set.
     pub secret: JoinSecret,
 }
 
@@ -111,15 +111,28 @@ impl fmt::Display for NodeList {
     }
 }
 
-/// The secret that listed nodes share. It is never sent, and its debug output does not contain it.
+/// The secret that the nodes of a cluster share. It is never sent, and its debug output does not contain it.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub struct JoinSecret(pub(crate) String);
+pub struct JoinSecret(String);
 
 impl JoinSecret {
-    /// Fewest characters. Anybody who reaches the peer port gets a signature, and can test guesses against it.
+    /// Fewest characters. Anybody who sees a handshake can test guesses against it.
     pub(crate) const CHARACTERS_MIN: usize = 16;
     /// Size of a signature.
     pub const SIGNATURE_BYTES: usize = 32;
+
+    /// The secret in `text`, without spaces around it; `None` if it is too short.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        let text = text.trim();
+        (text.chars().count() >= Self::CHARACTERS_MIN).then(|| Self(text.to_owned()))
+    }
+
+    /// The secret itself.
+    #[must_use]
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
 
     /// HMAC-SHA-256 of `message`.
     #[must_use]

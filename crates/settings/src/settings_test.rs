@@ -538,7 +538,8 @@ fn a_list_of_nodes_replaces_the_other_ways_to_enter() {
         ("nodes = ['a:1']\njoin_secret = 'short'", "at least 16 characters"),
         ("nodes = []", "has 0 addresses"),
         ("nodes_file = '/nowhere'", "`nodes_file`: /nowhere: "),
-        ("join_secret = 'sixteen characters'", "used only with `nodes`"),
+        ("join_secret = 'none'", "at least 16 characters"),
+        ("former_join_secret = 'short'", "`former_join_secret` needs at least 16"),
     ] {
         assert_says(&refused(text), &[expected]);
     }

@@ -27,7 +27,7 @@ use banyan_core::state::{
 use banyan_core::store::{MemoryStore, Store};
 use banyan_core::topic::TopicName;
 use banyan_origin::{Completion, Origin};
-use banyan_peer::{ClusterIdentity, Peers};
+use banyan_peer::{ClusterIdentity, PeerNet, Peers};
 use banyan_runtime::clock::Clock;
 use banyan_runtime::net::Tcp;
 use banyan_runtime::random::{Random, SystemRandom};
@@ -92,7 +92,8 @@ impl LoneReplica {
             tombstone_bounds: TombstoneBounds::default(),
         };
         let (random, fatal): (Arc<dyn Random>, _) = (Arc::new(SystemRandom), Fatal::default());
-        let peers = Peers::new(NODE_ID, ClusterIdentity::default(), Arc::new(Tcp), random.clone());
+        let net = PeerNet::new(Arc::new(Tcp), random.clone(), "", None);
+        let peers = Peers::new(NODE_ID, ClusterIdentity::default(), net);
         let (origin, pending) = Origin::new(NODE_ID, PATIENCE, Telemetry::default());
         let opening = Replica::open(
             replica_settings(),

@@ -97,6 +97,11 @@ pub(super) fn spawn(program: &Path, plan: &PlaygroundPlan, node: &NodePlan) -> i
     ] {
         command.env_remove(key.variable());
     }
+    // Without a place for the user's file, each node would make up its own secret.
+    if std::env::var_os(keys::JOIN_SECRET.variable()).is_none() {
+        let secret = crate::user_secret::get().map_err(io::Error::other)?;
+        command.env(keys::JOIN_SECRET.variable(), secret.as_str());
+    }
     // The nodes share this machine: each gets its share of the cores, which avoids needless wake-ups between threads.
     if std::env::var_os(TOKIO_WORKERS).is_none() {
         let cores = std::thread::available_parallelism().map_or(1, NonZero::get);

@@ -1,12 +1,9 @@
 //! Announces damage to the other members when it has prevented the start. Their addresses then come from the settings.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_alarms::vitals::DAMAGED;
-use banyan_peer::{ClusterIdentity, ClusterIds, Peers};
-use banyan_runtime::net::Net;
-use banyan_service::components::Components;
+use banyan_peer::{ClusterIdentity, ClusterIds, PeerNet, Peers};
 use banyan_settings::Settings;
 
 /// Time for a member to identify itself, and again to take the announcement.
@@ -16,15 +13,10 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) struct Announcer(Peers);
 
 impl Announcer {
-    pub(super) fn new(settings: &Settings, components: &Components, net: Arc<dyn Net>, ids: ClusterIds) -> Self {
+    pub(super) fn new(settings: &Settings, net: PeerNet, ids: ClusterIds) -> Self {
         let identity = ClusterIdentity::default();
         identity.set_founded(ids);
-        Self(Peers::new(
-            settings.node_id,
-            identity,
-            net,
-            Arc::clone(&components.random),
-        ))
+        Self(Peers::new(settings.node_id, identity, net))
     }
 
     /// Lets the members at `addresses` raise the alarm `damaged` with `text`. A member that misses it learns of the alarm from the others.

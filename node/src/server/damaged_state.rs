@@ -100,8 +100,7 @@ async fn run_stateless(settings: &Settings, components: &Components, reason: &st
     let listeners = Listeners::open(settings, components).await?;
     let (node_id, identity, fatal) = (settings.node_id, ClusterIdentity::default(), Fatal::default());
     identity.set_founded(founding.ids());
-    let random = Arc::clone(&components.random);
-    let peers = Peers::new(node_id, identity.clone(), Arc::clone(&listeners.peer_net), random);
+    let peers = Peers::new(node_id, identity.clone(), listeners.peer_net.clone());
     let opening = StatelessReplica::open(
         replica_settings(settings, Some(founding.owner()), components.random.next_u64()),
         &settings.data_dir,
@@ -130,7 +129,14 @@ async fn run_stateless(settings: &Settings, components: &Components, reason: &st
     let (tasks, reload, stop_peers) = (fatal.tasks(), watch::Sender::new(()), CancellationToken::new());
     listeners.certificates.follow(&reload, &tasks);
     let handler = Arc::clone(&node);
-    let serving = banyan_peer::serve(listeners.peer, node_id, identity, handler, stop_peers.clone());
+    let serving = banyan_peer::serve(
+        listeners.peer,
+        node_id,
+        identity,
+        listeners.peer_net,
+        handler,
+        stop_peers.clone(),
+    );
     let running = async {
         let (report, mut removed) = (|phase| node.report(&phase), node.peers.removed());
         let end = tokio::select! {

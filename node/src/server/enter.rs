@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use banyan_runtime::net::Net;
+use banyan_peer::PeerNet;
 use banyan_service::components::Components;
 use banyan_settings::{Entry, Settings};
 use banyan_storage::disk::Disk;
@@ -83,17 +83,12 @@ pub fn stored_id_counts(settings: &Settings, disk: &dyn Disk) -> bool {
 }
 
 /// Founds or enters a cluster while the node runs, unless it has one. A failure stops the node.
-pub(super) async fn find_cluster(
-    founder: Arc<Founder>,
-    listed: Option<Arc<ListedNode>>,
-    net: Arc<dyn Net>,
-    fatal: Fatal,
-) {
+pub(super) async fn find_cluster(founder: Arc<Founder>, listed: Option<Arc<ListedNode>>, net: PeerNet, fatal: Fatal) {
     let find = async {
         if let Some(listed) = listed {
             listed.wait_for_cluster().await?;
         }
-        founder.run(&*net).await
+        founder.run(&net).await
     };
     match find.await {
         Ok(()) => {}

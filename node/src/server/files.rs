@@ -7,6 +7,7 @@
 //! | `founding` | the founding of the cluster, as JSON (`founding/record.rs`) |
 //! | `entry-nonce` | identifies the directory to the cluster that it joined with a token, decimal |
 //! | `removed` | present once the node was removed from the cluster: it never starts on this data again |
+//! | `requires-secret` | present once the cluster accepts only peers that prove their secret |
 //! | `begins-with-rules` | present if the node has had `admin_password_file` since its cluster was new |
 
 use std::path::Path;
@@ -22,6 +23,8 @@ pub(super) const CLUSTER_ID: &str = "cluster-id";
 pub(super) const FOUNDING: &str = "founding";
 pub(super) const NONCE: &str = "entry-nonce";
 pub(super) const REMOVED: &str = "removed";
+/// A node must know this also while its state is damaged.
+pub(super) const REQUIRES_SECRET: &str = "requires-secret";
 /// The state cannot show this, because a member without the setting accepts writes before there is an administrator.
 pub(super) const BEGINS_WITH_RULES: &str = "begins-with-rules";
 

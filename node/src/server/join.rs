@@ -4,8 +4,7 @@
 
 use std::time::Duration;
 
-use banyan_peer::{ClusterIds, HandshakeRefusal, JoinError, Question, Topic, wire};
-use banyan_runtime::net::Net;
+use banyan_peer::{ClusterIds, HandshakeRefusal, JoinError, PeerNet, Question, Topic, wire};
 use banyan_service::cluster::members::{JoinAnswer, JoinQuestion};
 use banyan_service::components::Components;
 use banyan_settings::join_token::JoinToken;
@@ -45,7 +44,7 @@ impl From<JoinError> for Failure {
 struct Applicant<'a> {
     settings: &'a Settings,
     token: &'a JoinToken,
-    net: &'a dyn Net,
+    net: &'a PeerNet,
     nonce: u64,
     /// The id of the settings, or the last one that a member has offered.
     node_id: u64,
@@ -67,7 +66,7 @@ pub(super) async fn request_admission(
     let mut applicant = Applicant {
         settings,
         token,
-        net: &*net,
+        net: &net,
         nonce,
         node_id: settings.node_id,
         cluster_id: token.cluster_id,
@@ -178,7 +177,7 @@ impl Applicant<'_> {
             timeout: ANSWER_TIMEOUT,
         };
         let reply = question.ask(self.net, body).await?;
-        wire::decode(&reply).map_err(|error| JoinError::Unreachable(format!("invalid answer: {error}")))
+        wire::decode(&reply.body).map_err(|error| JoinError::Unreachable(format!("invalid answer: {error}")))
     }
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use banyan_budget::Memory;
 use banyan_core::cause::Cause;
+use banyan_peer::PeerNet;
 use banyan_runtime::files::pem;
 use banyan_runtime::net::counted::CountedListener;
 use banyan_runtime::net::entrance::{Entrance, PickConfig, ReportFailure, Step};
@@ -29,7 +30,7 @@ use banyan_transport::http;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::RunError;
+use super::{RunError, peer_secret};
 
 /// Shares of 64 KiB that clients read between two turns of other tasks: one for each of the largest packets that the input
 /// budget admits at a time, and some milliseconds of work.
@@ -39,7 +40,7 @@ const READ_SHARES: usize = 32;
 pub(super) struct Listeners {
     pub(super) peer: Box<dyn Listener>,
     /// The network for connections to other nodes, with the same security as `peer`.
-    pub(super) peer_net: Arc<dyn Net>,
+    pub(super) peer_net: PeerNet,
     pub(super) clients: ClientListeners,
     pub(super) certificates: Certificates,
 }
@@ -67,8 +68,9 @@ impl Listeners {
         let guards = || (ClientFiles::raise_limit(), Throttle::start(READ_SHARES));
         let guards = (!simulation::is_active()).then(guards);
         let certificates = Certificates::load(settings)?;
-        let peer_net = certificates.secured(&components.net);
-        let peer = listen(&*peer_net, "peers", &settings.peer).await?;
+        let secured = certificates.secured(&components.net);
+        let peer = listen(&*secured, "peers", &settings.peer).await?;
+        let peer_net = peer_secret::net(settings, components, secured)?;
         let connections = ConnectionGauges::default();
         let disconnects = Arc::new(Recorder::new(settings.node_id, Arc::clone(&components.clock)));
         let opening = |kind: ClientListener| {
@@ -118,8 +120,12 @@ impl Listeners {
     ///
     /// # Errors
     /// Certificates cannot be used.
-    pub(super) fn peer_net(settings: &Settings, components: &Components) -> Result<Arc<dyn Net>, RunError> {
-        Ok(Certificates::load(settings)?.secured(&components.net))
+    pub(super) fn peer_net(settings: &Settings, components: &Components) -> Result<PeerNet, RunError> {
+        peer_secret::net(
+            settings,
+            components,
+            Certificates::load(settings)?.secured(&components.net),
+        )
     }
 }
 

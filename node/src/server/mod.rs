@@ -33,6 +33,7 @@ mod membership;
 mod old_copies;
 mod part_settings;
 mod peer_requests;
+mod peer_secret;
 mod resources;
 mod scrub;
 
@@ -142,12 +143,7 @@ impl Opened {
         } = self;
         let fatal = Fatal::default();
         let node_id = settings.node_id;
-        let peers = Peers::new(
-            node_id,
-            ClusterIdentity::default(),
-            Arc::clone(&listeners.peer_net),
-            Arc::clone(&components.random),
-        );
+        let peers = Peers::new(node_id, ClusterIdentity::default(), listeners.peer_net.clone());
         let owner = enter::owner(&settings, &*components.disk)?;
         let telemetry = Telemetry::start(&telemetry_settings(&settings), &components.clock, &components.random)
             .map_err(RunError::Tracing)?;
@@ -231,6 +227,7 @@ impl Replicating {
             replica,
             ..
         } = layers;
+        peer_secret::require_from_level(settings, layers, &listeners.peer_net, fatal, tasks);
         let founder = Founder::open(settings, components, replica, peers).await?;
         let listed = ListedNode::new(settings, layers, &founder, &listeners.peer_net);
         let stop_peers = CancellationToken::new();
@@ -252,6 +249,7 @@ impl Replicating {
                 listeners.peer,
                 settings.node_id,
                 peers.identity().clone(),
+                listeners.peer_net.clone(),
                 Arc::clone(&requests) as _,
                 stop_peers.clone(),
             ),
@@ -277,7 +275,7 @@ impl Replicating {
         tasks.spawn_finite(enter::find_cluster(
             founder,
             listed,
-            Arc::clone(&listeners.peer_net),
+            listeners.peer_net.clone(),
             fatal.clone(),
         ));
         pending.start(Arc::clone(replica), peers.clone(), &components.random, tasks);

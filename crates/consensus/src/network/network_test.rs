@@ -7,7 +7,7 @@ use std::io;
 use std::ops::RangeBounds;
 
 use banyan_core::store::{Direction, MemoryStore};
-use banyan_peer::PeerHandler;
+use banyan_peer::{PeerHandler, PeerNet};
 use banyan_runtime::net::{Net, Tcp};
 use banyan_runtime::random::SystemRandom;
 use banyan_storage::disk::MemoryDisk;
@@ -240,8 +240,12 @@ impl PeerHandler for RaftHandler {
     }
 }
 
+fn net() -> PeerNet {
+    PeerNet::new(Arc::new(Tcp), Arc::new(SystemRandom), "", None)
+}
+
 fn peers(local: u64) -> Peers {
-    Peers::new(local, CLUSTER, Arc::new(Tcp), Arc::new(SystemRandom))
+    Peers::new(local, CLUSTER, net())
 }
 
 /// Serves `handler` as node `id` and returns the address.
@@ -249,7 +253,14 @@ async fn listen(id: u64, address: &str, handler: Arc<dyn PeerHandler>) -> (Strin
     let listener = Tcp.bind(address).await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let shutdown = CancellationToken::new();
-    let served = tokio::spawn(banyan_peer::serve(listener, id, CLUSTER, handler, shutdown.clone()));
+    let served = tokio::spawn(banyan_peer::serve(
+        listener,
+        id,
+        CLUSTER,
+        net(),
+        handler,
+        shutdown.clone(),
+    ));
     (address, async move || {
         shutdown.cancel();
         served.await.unwrap();

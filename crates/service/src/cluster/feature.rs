@@ -3,6 +3,7 @@
 //! | the members | the leader |
 //! |---|---|
 //! | all answer | raises the level to the highest one that all support |
+//! | all answer, but one has another secret | stays below the level from which the handshake would exclude it |
 //! | a quorum of the voters supports the floor, and the others do not answer | raises it to the floor |
 //! | one goes up to less than the floor | raises nothing; each node of this version stops |
 //!
@@ -15,6 +16,7 @@ use std::time::Duration;
 use banyan_consensus::Replica;
 use banyan_consensus::leader::proposal_queue::Submission;
 use banyan_core::feature::{FeatureLevel, Need};
+use banyan_peer::{Peers, SecretMatch};
 use banyan_storage::fatal::{Fatal, FatalError};
 use tokio::time::Instant;
 
@@ -34,7 +36,7 @@ pub(super) const RAISE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A request needs a level that the cluster has not reached. Nothing has changed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{what} needs feature level {needed}, and the cluster is at {level}: {}", held_back(.by))]
+#[error("{what} needs feature level {needed}, and the cluster is at {level}: {}", held_back(.by, .other_secrets))]
 pub struct LevelTooLow {
     /// The requested feature, for the error text.
     pub what: &'static str,
@@ -44,10 +46,15 @@ pub struct LevelTooLow {
     pub level: FeatureLevel,
     /// The members that do not support the level: id, version and their highest level; `None` if they do not answer.
     pub by: Vec<(u64, Option<(String, FeatureLevel)>)>,
+    /// The members whose secret differs from that of this node.
+    pub other_secrets: Vec<u64>,
 }
 
-fn held_back(by: &[(u64, Option<(String, FeatureLevel)>)]) -> String {
+fn held_back(by: &[(u64, Option<(String, FeatureLevel)>)], other_secrets: &[u64]) -> String {
     if by.is_empty() {
+        if let Some(node_id) = other_secrets.first() {
+            return format!("node {node_id} has another `join_secret`; set the same on every node");
+        }
         return "it is being raised; try again".to_owned();
     }
     let holders = by.iter().map(|(node_id, known)| match known {
@@ -113,6 +120,7 @@ impl ClusterStatus {
 /// Checks and raises the feature level.
 pub struct Levels {
     replica: Arc<Replica>,
+    peers: Peers,
     status: Arc<Status>,
 }
 
@@ -120,6 +128,7 @@ impl Levels {
     pub(crate) fn new(layers: &Layers, status: &Arc<Status>) -> Self {
         Self {
             replica: Arc::clone(&layers.replica),
+            peers: layers.peers.clone(),
             status: Arc::clone(status),
         }
     }
@@ -142,7 +151,9 @@ impl Levels {
         }
         let status = self.status.of_cluster().await;
         let knows = |member: &&MemberStatus| member.feature_level_max().is_some_and(|known| known >= needed);
+        let other_secrets = self.other_secrets(&status);
         if status.members.iter().all(|member| knows(&member))
+            && other_secrets.is_empty()
             && self.replica.wait_for_level(needed, RAISE_TIMEOUT).await
         {
             return Ok(());
@@ -157,7 +168,23 @@ impl Levels {
             needed,
             level,
             by: by.collect(),
+            other_secrets,
         })
+    }
+
+    /// The members that have not proved the current secret of this node, while that is not required yet. If there are none, any two members
+    /// have the same one.
+    fn other_secrets(&self, status: &ClusterStatus) -> Vec<u64> {
+        if self.current() >= FeatureLevel::PEER_SECRET {
+            return Vec::new();
+        }
+        let differs = |id: &u64| *id != status.node_id && self.peers.secret_match(*id) != Some(SecretMatch::Same);
+        status
+            .members
+            .iter()
+            .map(|member| member.node_id)
+            .filter(differs)
+            .collect()
     }
 
     /// Raises the level while this node leads, and returns at the highest level of this node. Stops the node through `fatal` if another
@@ -174,7 +201,11 @@ impl Levels {
                     return fatal.stop(error);
                 }
                 match status.common_level() {
-                    Some(common) if common >= FeatureLevel::FLOOR => self.propose(common).await,
+                    Some(common) if common >= FeatureLevel::FLOOR => {
+                        let would_split = !self.other_secrets(&status).is_empty();
+                        self.propose(if would_split { FeatureLevel::FLOOR } else { common })
+                            .await;
+                    }
                     None if status.has_quorum_for_floor() && leadership_since.elapsed() >= ABSENCE_MIN => {
                         self.propose(FeatureLevel::FLOOR).await;
                     }
@@ -271,6 +302,7 @@ mod tests {
             needed: FeatureLevel::FLOOR.next(),
             level: FeatureLevel::FLOOR,
             by: vec![(2, Some(("0.6.0".to_owned(), FeatureLevel::FLOOR))), (3, None)],
+            other_secrets: Vec::new(),
         };
         assert_eq!(
             too_low.to_string(),

@@ -19,9 +19,10 @@ pub(super) fn explain(line: &str) -> Option<String> {
         return Some("this line marks a Markdown code block: remove it".to_owned());
     }
     let line = line.split(" #").next().unwrap_or_default().trim();
-    if line.starts_with(keys::JOIN_TOKEN.name) {
-        // Do not repeat the token: the message may be logged.
-        return Some(format!("not TOML; for example: {}", keys::JOIN_TOKEN.example));
+    let secrets = [&keys::JOIN_TOKEN, &keys::JOIN_SECRET, &keys::FORMER_JOIN_SECRET];
+    if let Some(key) = secrets.into_iter().find(|key| line.starts_with(key.name)) {
+        // Do not repeat the secret: the message may be logged.
+        return Some(format!("not TOML; for example: {}", key.example));
     }
     if let Some(quote) = line.chars().find(|&character| CURLY_QUOTES.contains(character)) {
         let straight = line.replace(|character| CURLY_QUOTES.contains(character), "\"");

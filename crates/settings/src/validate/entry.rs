@@ -11,18 +11,19 @@ use crate::keys::Key;
 use crate::node_list::{JoinSecret, ListSettings, NodeList};
 use crate::{Entry, keys};
 
+const CREATE_SECRET: &str = "`head -c 24 /dev/urandom | base64` prints one";
+
 impl Validation<'_> {
     /// How the node enters a cluster, and its id if the settings contain it.
-    pub(super) fn entry(&mut self, own_address: Option<&Address>) -> (Entry, Option<u64>) {
+    pub(super) fn entry(&mut self, own_address: Option<&Address>, secret: &JoinSecret) -> (Entry, Option<u64>) {
         if let Some(key) = [&keys::NODES_FILE, &keys::NODES]
             .into_iter()
             .find(|key| self.values.is_given(key))
         {
-            return (self.listed(key, own_address).map_or(Entry::None, Entry::Listed), None);
-        }
-        if self.values.is_given(&keys::JOIN_SECRET) {
-            let message = "`join_secret` is used only with `nodes` or `nodes_file`: add one of them, or remove it";
-            self.problem(&keys::JOIN_SECRET, message.to_owned());
+            return (
+                self.listed(key, own_address, secret).map_or(Entry::None, Entry::Listed),
+                None,
+            );
         }
         let node_id = self.values.number(&keys::NODE_ID);
         let bootstrap = self.values.switch(&keys::BOOTSTRAP);
@@ -144,7 +145,12 @@ impl Validation<'_> {
     }
 
     /// The settings of a node whose list is in `key`.
-    fn listed(&mut self, key: &'static Key, own_address: Option<&Address>) -> Option<ListSettings> {
+    fn listed(
+        &mut self,
+        key: &'static Key,
+        own_address: Option<&Address>,
+        secret: &JoinSecret,
+    ) -> Option<ListSettings> {
         let replaced = [
             &keys::NODES,
             &keys::NODE_ID,
@@ -163,7 +169,14 @@ impl Validation<'_> {
                 self.problem(other, message);
             }
         }
-        let secret = self.join_secret(key, own_address);
+        let has_credential = self.values.is_given(&keys::JOIN_SECRET) || self.values.is_given(&keys::PEER_CERTIFICATE);
+        if !has_credential && !own_address.is_none_or(Address::is_loopback) {
+            let message = format!(
+                "`{}` needs a credential for new nodes: set `peer_certificate`, or the same `join_secret` on every node; {CREATE_SECRET}",
+                key.name
+            );
+            self.problem(key, message);
+        }
         let file = self.values.text(&keys::NODES_FILE).map(PathBuf::from);
         let nodes = match &file {
             None => NodeList::new(self.values.list(key)).map_err(|error| error.to_string()),
@@ -175,29 +188,31 @@ impl Validation<'_> {
         let nodes = nodes
             .map_err(|error| self.problem(key, format!("`{}`: {error}", key.name)))
             .ok()?;
-        Some(ListSettings { nodes, file, secret })
+        Some(ListSettings {
+            nodes,
+            file,
+            secret: secret.clone(),
+        })
     }
 
-    fn join_secret(&mut self, list_key: &Key, own_address: Option<&Address>) -> JoinSecret {
-        const CREATE: &str = "`head -c 24 /dev/urandom | base64` prints one";
-        let secret = self.values.text(&keys::JOIN_SECRET).map(str::trim);
-        match secret {
-            Some(secret) if secret.chars().count() < JoinSecret::CHARACTERS_MIN => {
-                let message = format!(
-                    "`join_secret` needs at least {} characters; {CREATE}",
-                    JoinSecret::CHARACTERS_MIN
-                );
-                self.problem(&keys::JOIN_SECRET, message);
-            }
-            None if !self.values.is_given(&keys::PEER_CERTIFICATE) && !own_address.is_none_or(Address::is_loopback) => {
-                let message = format!(
-                    "`{}` needs a credential for new nodes: set `peer_certificate`, or the same `join_secret` on every node; {CREATE}",
-                    list_key.name
-                );
-                self.problem(list_key, message);
-            }
-            Some(_) | None => {}
+    /// `join_secret` and `former_join_secret`.
+    pub(super) fn join_secrets(&mut self) -> (JoinSecret, Option<JoinSecret>) {
+        let former = match self.values.text(&keys::FORMER_JOIN_SECRET) {
+            Some("none") => Some(JoinSecret::default()),
+            _ => self.secret(&keys::FORMER_JOIN_SECRET),
+        };
+        (self.secret(&keys::JOIN_SECRET).unwrap_or_default(), former)
+    }
+
+    fn secret(&mut self, key: &'static Key) -> Option<JoinSecret> {
+        let secret = JoinSecret::parse(self.values.text(key)?);
+        if secret.is_none() {
+            let (name, least) = (key.name, JoinSecret::CHARACTERS_MIN);
+            self.problem(
+                key,
+                format!("`{name}` needs at least {least} characters; {CREATE_SECRET}"),
+            );
         }
-        JoinSecret(secret.unwrap_or_default().to_owned())
+        secret
     }
 }

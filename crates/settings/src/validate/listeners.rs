@@ -291,7 +291,7 @@ impl Validation<'_> {
         }
         let message = format!(
             "`{peer}` can be reached from other machines: set `peer_certificate`, `peer_key` and `peer_ca`, listen on \
-             127.0.0.1, or write `insecure_peers = true` to accept unauthenticated peers"
+             127.0.0.1, or write `insecure_peers = true` to accept peers without TLS"
         );
         self.problem(&keys::PEER, message);
     }

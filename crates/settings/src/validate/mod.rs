@@ -58,7 +58,8 @@ impl Validation<'_> {
         let mqtts_advertise = self.client_advertise(&keys::MQTTS_ADVERTISE);
         let http_advertise = self.http_advertise();
         let [mqtt, mqtts, http, https] = listeners.map(|(_, addresses)| addresses);
-        let (entry, node_id) = self.entry(peer_advertise.as_ref());
+        let (join_secret, former_join_secret) = self.join_secrets();
+        let (entry, node_id) = self.entry(peer_advertise.as_ref(), &join_secret);
         let timings_are_fixed = self.election();
         self.otlp_endpoint();
         self.log_filter();
@@ -90,6 +91,8 @@ impl Validation<'_> {
                     mqtts_advertise,
                     http_advertise,
                     peer_tls,
+                    join_secret,
+                    former_join_secret,
                     entry,
                     timings_are_fixed,
                 };

@@ -23,9 +23,8 @@ use std::time::Duration;
 use banyan_consensus::Replica;
 use banyan_consensus::replica::ClusterMember;
 use banyan_core::store::Scrub;
-use banyan_peer::Peers;
+use banyan_peer::{PeerNet, Peers};
 use banyan_runtime::backoff::Backoff;
-use banyan_runtime::net::Net;
 use banyan_runtime::{blocking, simulation};
 use banyan_service::components::Components;
 use banyan_settings::{Entry, InitialMember, Settings};
@@ -149,7 +148,7 @@ impl Founder {
     }
 
     /// Founds or enters the cluster if the node has none, and then records that the node has data.
-    pub(super) async fn run(&self, net: &dyn Net) -> Result<(), RunError> {
+    pub(super) async fn run(&self, net: &PeerNet) -> Result<(), RunError> {
         if let (Some(candidate), None) = (&self.candidate, self.peers.identity().ids()) {
             self.agree(candidate, net).await?;
         }
@@ -212,7 +211,7 @@ impl Founder {
     }
 
     /// Asks the other members until their answers permit a founding, or show one.
-    async fn agree(&self, candidate: &Candidate, net: &dyn Net) -> Result<(), RunError> {
+    async fn agree(&self, candidate: &Candidate, net: &PeerNet) -> Result<(), RunError> {
         let identity = self.peers.identity();
         let earliest = Instant::now() + self.listening_time(candidate);
         let (mut previous, mut since, mut backoff, mut logged) = (None, Instant::now(), BACKOFF, String::new());

@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use banyan_consensus::Replica;
-use banyan_peer::{Question, Topic};
-use banyan_runtime::net::Net;
+use banyan_peer::{PeerNet, Question, Topic};
 use banyan_settings::InitialMember;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -24,7 +23,7 @@ struct Request {
 }
 
 /// Asks `member` about its cluster.
-pub(super) async fn ask(net: &dyn Net, candidate: &Candidate, member: &InitialMember) -> Answer {
+pub(super) async fn ask(net: &PeerNet, candidate: &Candidate, member: &InitialMember) -> Answer {
     let question = Question {
         topic: Topic::Founding,
         cluster_id: candidate.plan,
@@ -35,9 +34,8 @@ pub(super) async fn ask(net: &dyn Net, candidate: &Candidate, member: &InitialMe
     };
     let request = serde_json::to_vec(&Request { plan: candidate.plan }).expect("numbers are valid JSON");
     match question.ask(net, request.into()).await {
-        Ok(reply) => {
-            serde_json::from_slice(&reply).unwrap_or_else(|error| Answer::Silent(format!("invalid answer: {error}")))
-        }
+        Ok(reply) => serde_json::from_slice(&reply.body)
+            .unwrap_or_else(|error| Answer::Silent(format!("invalid answer: {error}"))),
         Err(error) => Answer::Silent(error.to_string()),
     }
 }

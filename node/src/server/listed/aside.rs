@@ -16,13 +16,14 @@ use crate::server::founding::Record;
 use crate::server::{RunError, files};
 
 /// Other files stay: they may be the operator's, such as certificates.
-const FILES: [&str; 6] = [
+const FILES: [&str; 7] = [
     DirectoryVerdict::Damaged.file(),
     checkpoint_mark::FILE,
     files::NODE_ID,
     files::CLUSTER_ID,
     files::NONCE,
     files::BEGINS_WITH_RULES,
+    files::REQUIRES_SECRET,
 ];
 
 /// The names of the directories for data that is moved aside, in the order of their use.

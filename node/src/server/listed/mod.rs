@@ -27,10 +27,9 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use banyan_peer::wire;
+use banyan_peer::{PeerNet, wire};
 use banyan_runtime::blocking;
 use banyan_runtime::files::text;
-use banyan_runtime::net::Net;
 use banyan_service::Layers;
 use banyan_service::cluster::drain::Drain;
 use banyan_service::cluster::members::{JoinAnswer, JoinQuestion};
@@ -58,7 +57,7 @@ pub(super) struct ListedNode {
     list: ListSettings,
     layers: Layers,
     founder: Arc<Founder>,
-    net: Arc<dyn Net>,
+    net: PeerNet,
     /// Changes only between two rounds of polls, so this node never reports another list than it acts on.
     nodes: Mutex<NodeList>,
     file_problem: Mutex<Lasting>,
@@ -72,7 +71,7 @@ impl ListedNode {
         settings: &Settings,
         layers: &Layers,
         founder: &Arc<Founder>,
-        net: &Arc<dyn Net>,
+        net: &PeerNet,
     ) -> Option<Arc<Self>> {
         let Entry::Listed(list) = &settings.entry else {
             return None;
@@ -83,7 +82,7 @@ impl ListedNode {
             list: list.clone(),
             layers: layers.clone(),
             founder: Arc::clone(founder),
-            net: Arc::clone(net),
+            net: net.clone(),
             nodes: Mutex::new(list.nodes.clone()),
             file_problem: Mutex::default(),
             applies_to: Mutex::default(),

@@ -7,8 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_alarms::damage::{ANNOUNCE_INTERVAL, Outlook};
-use banyan_peer::{Channel, ClusterIdentity, ClusterIds, PeerHandler, PeerStream, Response};
-use banyan_runtime::net::Net;
+use banyan_peer::{Channel, ClusterIdentity, ClusterIds, PeerHandler, PeerNet, PeerStream, Response};
 use banyan_service::cluster::members::quorum;
 use banyan_service::components::Components;
 use banyan_settings::node_list::{ListSettings, NodeList};
@@ -125,7 +124,7 @@ impl DamagedNode<'_> {
             return;
         };
         let others = self.others(membership::configured_addresses(&self.settings.entry));
-        let announcer = Announcer::new(self.settings, self.components, net, self.ids);
+        let announcer = Announcer::new(self.settings, net, self.ids);
         announcer.announce(&others, &outlook.with_cause(&self.cause)).await;
     }
 
@@ -135,7 +134,7 @@ impl DamagedNode<'_> {
         let (tasks, reload) = (Fatal::default().tasks(), watch::Sender::new(()));
         listeners.certificates.follow(&reload, &tasks);
         let net = listeners.peer_net;
-        let announcer = Announcer::new(self.settings, self.components, Arc::clone(&net), self.ids);
+        let announcer = Announcer::new(self.settings, net.clone(), self.ids);
         let waiting = Waiting {
             nodes: watch::Sender::new(list.nodes.clone()),
             obstacle: watch::Sender::new(String::new()),
@@ -149,12 +148,13 @@ impl DamagedNode<'_> {
             listeners.peer,
             self.settings.node_id,
             identity,
+            net.clone(),
             Arc::new(DamagedPeer),
             stop,
         ));
         tokio::select! {
             biased;
-            () = self.poll_until_quorum(list, &*net, &waiting) => {}
+            () = self.poll_until_quorum(list, &net, &waiting) => {}
             never = self.keep_announcing(&announcer, &waiting) => never,
             never = listeners.clients.answer_unavailable(waiting.answer.subscribe()) => match never {},
         }
@@ -165,7 +165,7 @@ impl DamagedNode<'_> {
         Ok(())
     }
 
-    async fn poll_until_quorum(&self, list: &ListSettings, net: &dyn Net, waiting: &Waiting) {
+    async fn poll_until_quorum(&self, list: &ListSettings, net: &PeerNet, waiting: &Waiting) {
         let poller = Poller {
             net,
             secret: &list.secret,

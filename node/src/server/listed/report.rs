@@ -1,13 +1,13 @@
 //! The poll of a listed node, and its answer.
 //!
 //! The poll is JSON. The answer is a signature by `join_secret`, followed by the report as JSON. The signature covers the poll's
-//! random challenge and the node's address, so it cannot be repeated, or passed on from another address.
+//! random challenge and the node's address, so it cannot be repeated, or passed on from another address. Only nodes of 0.6
+//! need it, because their handshake proves no secret.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use banyan_peer::{JoinError, Question, Topic};
-use banyan_runtime::net::Net;
+use banyan_peer::{HandshakeRefusal, JoinError, PeerNet, Question, Topic};
 use banyan_runtime::random::Random;
 use banyan_service::cluster::drain::DrainState;
 use banyan_settings::node_list::JoinSecret;
@@ -22,6 +22,8 @@ pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The answer of a node that waits for its repair, instead of a report.
 pub(super) const DAMAGED: &str = "is damaged, and waits for a quorum of the other members";
+
+const OTHER_SECRET: &str = "has another `join_secret`: set the same on every node";
 
 /// The request for a [`Report`].
 #[derive(Serialize, Deserialize)]
@@ -108,7 +110,7 @@ pub(super) type Reports = BTreeMap<String, Result<Report, String>>;
 
 /// The sender of polls.
 pub(super) struct Poller<'a> {
-    pub(super) net: &'a dyn Net,
+    pub(super) net: &'a PeerNet,
     pub(super) secret: &'a JoinSecret,
     pub(super) random: &'a dyn Random,
     pub(super) node_id: u64,
@@ -133,11 +135,15 @@ impl Poller<'_> {
             .await
             .map_err(|error| match error {
                 JoinError::Unreachable(answer) if answer == DAMAGED => answer,
+                JoinError::Refused(HandshakeRefusal::Secret) => OTHER_SECRET.to_owned(),
                 error => format!("has not answered ({error}): start it with the same list"),
             })?;
-        let (signature, report) = reply.split_at_checked(JoinSecret::SIGNATURE_BYTES).unwrap_or_default();
-        if !self.secret.has_signed(&poll.signed_bytes(report), signature) {
-            return Err("has another `join_secret`: set the same on every node".to_owned());
+        let (signature, report) = reply
+            .body
+            .split_at_checked(JoinSecret::SIGNATURE_BYTES)
+            .unwrap_or_default();
+        if !reply.is_proven && !self.secret.has_signed(&poll.signed_bytes(report), signature) {
+            return Err(OTHER_SECRET.to_owned());
         }
         let report = Report::parse(report).map_err(|error| format!("has sent an invalid answer: {error}"))?;
         if report.address != address {
@@ -154,7 +160,7 @@ impl ListedNode {
     /// Polls `addresses` concurrently. This node's own report needs no connection.
     pub(super) async fn poll_all(&self, addresses: BTreeSet<&str>, nonce: Option<u64>) -> Reports {
         let poller = &Poller {
-            net: &*self.net,
+            net: &self.net,
             secret: &self.list.secret,
             random: &*self.layers.components.random,
             node_id: self.settings.node_id,

@@ -16,7 +16,7 @@
 //! | [`conversions`] | the sinks, policies and login services that an upgrade converts, or reports |
 //! | [`access`] | the mode and the rules of the previous level, after the raise |
 //! | [`levels`], [`mixed`] | clusters in which one node supports only the previous level |
-//! | [`rolling`], [`views`] | an upgrade from the previous version, node by node |
+//! | [`rolling`], [`views`], [`peer_secrets`] | an upgrade from the previous version, node by node |
 //! | [`neighbours`] | nodes that are too old to run beside today's |
 //! | [`scripts`] | everyday commands, compared with the programs of the previous version |
 //! | [`shell`], [`situations`] | run their lines, and prepare the cluster for them |
@@ -37,6 +37,7 @@ mod levels;
 mod make;
 mod mixed;
 mod neighbours;
+mod peer_secrets;
 mod releases;
 mod rolling;
 mod scripts;

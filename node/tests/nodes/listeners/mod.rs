@@ -6,6 +6,7 @@
 //! | [`websocket`] | MQTT over WebSocket, with and without TLS |
 //! | [`proxy`] | client addresses from a load balancer |
 //! | [`peers`] | mutual authentication of nodes |
+//! | [`secrets`] | the secret that nodes prove to each other |
 //! | [`unavailable`] | clients of a node that cannot serve them at present |
 //! | [`certificates`] | a certificate authority for one test |
 //! | [`tunnel`] | local ports that forward through TLS or a WebSocket, for clients that support neither |
@@ -14,6 +15,7 @@ pub(crate) mod certificates;
 mod fleet_ca;
 mod peers;
 mod proxy;
+mod secrets;
 pub(crate) mod tls;
 mod tunnel;
 mod unavailable;

@@ -13,6 +13,7 @@ use banyan_core::state::TombstoneBounds;
 use banyan_node::server::{self, Ending, Life, RunError, Server};
 use banyan_service::components::Components;
 use banyan_settings::join_token::JoinToken;
+use banyan_settings::node_list::JoinSecret;
 use banyan_settings::{Address, Entry, InitialMember, Settings};
 use banyan_storage::fatal::FatalError;
 use banyan_storage::owner;
@@ -517,6 +518,7 @@ fn node_settings(id: u64, ids: &[u64], knobs: &Knobs) -> Settings {
         bootstrap_wait_ms: 0,
         allow_anonymous: true,
         insecure_peers: true,
+        join_secret: JoinSecret::parse("the secret of simulated nodes").expect("long enough"),
         write_timeout_ms: knobs.write_timeout_ms,
         heartbeat_ms: knobs.heartbeat_ms,
         election_timeout_min_ms: knobs.election_timeout_ms.0,

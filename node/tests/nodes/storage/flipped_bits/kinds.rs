@@ -86,6 +86,7 @@ pub(super) const KINDS: &[Kind] = {
 const OTHERS: &[&str] = &[
     "repairs",
     "entry-nonce",
+    "requires-secret",
     "log/lock",
     "log/members",
     "state/lock",
