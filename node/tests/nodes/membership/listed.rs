@@ -171,7 +171,7 @@ fn a_restored_node_accepts_nothing_while_others_have_their_data() {
 /// With `BANYAN_BEFORE`, the cluster begins with that program, as in `compatibility::mixed`.
 #[test]
 fn a_cluster_changes_to_a_list_one_node_at_a_time() {
-    let cluster = Cluster::new(3, &[]);
+    let cluster = Cluster::new(3, &[("former_join_secret", "none")]);
     if let Some(program) = std::env::var_os("BANYAN_BEFORE") {
         cluster.indexes().for_each(|index| cluster.use_program(index, &program));
     }
@@ -212,7 +212,8 @@ fn an_invalid_list_and_an_unlisted_token_change_nothing() {
     });
     let added = banyanctl::ok(&cluster, &[0], "member add");
     let token = added.split('"').find(|word| word.starts_with("banyan-")).unwrap();
-    cluster.spawn_with(1, &[("join", &cluster.peer(0).to_string()), ("join_token", token)]);
+    let member = cluster.peer(0).to_string();
+    cluster.spawn_with(1, &[("join", &member), ("join_token", token), ("join_secret", SECRET)]);
     assert_eq!(cluster.wait_for_end(1).code(), Some(4));
     assert!(cluster.log(1).contains("lacks this address"));
     wait_for_voters(&cluster, &[1]);
@@ -224,7 +225,8 @@ fn a_new_node_that_a_leader_has_polled_founds_nothing() {
     wait_for_voters(&cluster, &[1]);
     cluster.list_nodes(2);
     let own = cluster.peer(1).to_string();
-    cluster.spawn_without_id(1, &[("nodes", &format!("{own},{}", cluster.mqtt(1)))]);
+    let nodes = format!("{own},{}", cluster.mqtt(1));
+    cluster.spawn_without_id(1, &[("nodes", &nodes), ("join_secret", SECRET)]);
     wait::until("a stored claim", READY_TIMEOUT, || {
         fs::read_to_string(cluster.data_dir(1).join("founding"))
             .ok()?

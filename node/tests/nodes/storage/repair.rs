@@ -316,7 +316,7 @@ fn an_old_copy_is_deleted_when_the_disk_gets_low_later() {
     assert!(cluster.stop(0).success() && old.exists());
 
     let nodes_file = cluster.nodes_file().display().to_string();
-    let settings = [&ALWAYS_LOW[..], &[("nodes_file", &nodes_file)]].concat();
+    let settings = [&ALWAYS_LOW[..], &[("nodes_file", &nodes_file), ("join_secret", SECRET)]].concat();
     cluster.spawn_without_id(0, &settings);
     wait::until("a deletion", READY_TIMEOUT, || cluster.log(0).find("old copy deleted"));
     assert!(!old.exists() && foreign.exists());
