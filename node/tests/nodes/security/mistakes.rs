@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use banyan_security::PasswordCacheCursor;
 use banyan_settings::PageOrigin;
 use banyan_testing::client::Client;
 use banyan_testing::cluster::Cluster;
@@ -143,19 +144,18 @@ fn nodes_tell_each_other_which_passwords_are_right() {
     let nodes = Node::three();
     enforce(&nodes[0]);
     add_user(&nodes[0], "ann", &["allow read #"]);
-    for attempt in 0..10 {
-        let guess = basic("ann", &format!("guess {attempt}"));
-        let headers = [("authorization", guess.as_str())];
-        assert_eq!(
-            ask(&nodes[1], By::Nobody, "GET", "/v1/topics", &headers, &Value::Null).status,
-            401
-        );
-    }
-    // This node checks no further password of hers for a minute.
     let lists = |node: &Node| get(node, By::User("ann"), "/v1/topics").status;
-    assert_eq!(lists(&nodes[1]), 429);
     assert_eq!(lists(&nodes[0]), 200);
+    let passwords = |at: usize| nodes[at].service().authenticator().passwords();
+    let cached_bytes = |at| {
+        passwords(at)
+            .cache()
+            .page(PasswordCacheCursor::default())
+            .unwrap()
+            .len()
+    };
     wait::until("node 2 to know the password", Duration::from_secs(30), || {
-        (lists(&nodes[1]) == 200).then_some(())
+        (cached_bytes(1) >= cached_bytes(0)).then_some(())
     });
+    assert_eq!((lists(&nodes[1]), passwords(1).slow_check_count()), (200, 0));
 }
