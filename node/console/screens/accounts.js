@@ -185,14 +185,17 @@ function editUser(user) {
     limitFields(user),
     field('Attributes', 'attributes', attributes, { rows: 2, hint: 'One NAME=VALUE on each line, for %{NAME} in rules.' }),
   ]
-  const first =
+  const isFirst = link.me?.mode === 'open'
+  const warning =
     'The first user must be an administrator. From then on, clients need credentials, and those without are disconnected. ' +
     'To let them continue, set the mode to observe first.'
   const fields = [
-    link.me?.mode === 'open' && h('p', 'note warn', first),
+    isFirst && h('p', 'note warn', warning),
     field('Name', 'name', user?.name, { required: true, readonly: Boolean(user) }),
     field('Password', 'password', '', { type: 'password', autocomplete: 'new-password', hint }),
-    field('Roles', 'roles', link.me?.mode === 'open' ? 'admin' : user?.roles.join(', '), { hint: 'Separated by commas. The role admin permits everything.' }),
+    field('Roles', 'roles', isFirst ? 'admin' : user?.roles.join(', '), {
+      hint: 'Separated by commas. The role admin permits everything.',
+    }),
     field('Tenant', 'tenant', user?.tenant, {
       placeholder: 'none',
       hint: 'Its users have their own client identifiers and groups.',

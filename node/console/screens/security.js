@@ -43,9 +43,11 @@ function modesOf(status) {
   const modes = Object.entries(MODES).filter(([mode]) => mode !== 'open' || status.users === 0)
   const cards = modes.map(([mode, effect]) => {
     const isCurrent = mode === status.mode && !status.provisional
-    const action = isCurrent
-      ? badge(mode === 'enforce' ? 'good' : 'warn', 'current mode')
-      : button(`Set ${mode}…`, () => setMode(mode, effect), WRITES)
+    const change =
+      mode === 'enforce' && status.administrators.length === 0
+        ? h('a', { href: format.href('security', 'users') }, 'Create an administrator')
+        : button(`Set ${mode}…`, () => setMode(mode, effect), WRITES)
+    const action = isCurrent ? badge(mode === 'enforce' ? 'good' : 'warn', 'current mode') : change
     return h(
       'div',
       `card stack${isCurrent ? ' current' : ''}`,
@@ -54,10 +56,7 @@ function modesOf(status) {
     )
   })
   const counts = facts([
-    [
-      'Administrators',
-      status.administrators.join(', ') || 'None yet. Create a user with the role admin and a password.',
-    ],
+    ['Administrators', status.administrators.join(', ') || 'None yet. Create a user with the role admin and a password.'],
     ['Users', format.number(status.users)],
     ['Roles', format.number(status.roles)],
     ['Tokens', format.number(status.tokens)],
@@ -68,13 +67,9 @@ function modesOf(status) {
 
 /** @type {(mode: string, effect: string) => Promise<void>} */
 async function setMode(mode, effect) {
-  // The screen may not show the last change yet.
-  const { mode: former } = await get('/v1/security', {})
   const consequences = mode === 'enforce' && [
-    former === 'open'
-      ? h('p', 'note warn', 'An open cluster records no refusals. Set observe first to see which clients would lose access.')
-      : h('p', '', 'These requests of the last hour would have been refused:'),
-    former !== 'open' && refusalsOf(await get('/v1/security/refusals', {})),
+    h('p', '', 'These requests of the last hour would have been refused:'),
+    refusalsOf(await get('/v1/security/refusals', {})),
   ]
   const action = async () => reportChange(`The mode is ${mode}.`, await send('put', '/v1/security', {}, { body: { mode } }))
   ask(
