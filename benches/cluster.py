@@ -160,8 +160,10 @@ def addresses(nodes: Sequence[int] = NODES, offset: int = 0) -> str:
     return ",".join(f"127.0.0.1:{MQTT + offset + node}" for node in nodes)
 
 
-def call(path: str, method: str = "GET", body: object = None, url: str = URL) -> Any:
-    request = urllib.request.Request(url + path, json.dumps(body).encode() if body else None, method=method)
+def call(path: str, method: str = "GET", body: object = None, url: str = URL, login: str = "") -> Any:
+    """`login` is the header `Authorization`."""
+    headers = {"Authorization": login} if login else {}
+    request = urllib.request.Request(url + path, json.dumps(body).encode() if body else None, headers, method=method)
     with urllib.request.urlopen(request) as response:
         return json.load(response)
 

@@ -14,13 +14,13 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 
-from cluster import DIVIDED_CORES, MQTT, NODES, URL, addresses, call, metric, started, until
+from cluster import DIVIDED_CORES, MQTT, NODES, URL, addresses, metric, started, until
 from packets import packet, text
 from script import new_parser, program, report, run_experiments, sized
+from users import PASSWORD, Admin
 
 from clients import lasting, write
 
-PASSWORD = "seven-quiet-herons-wade"
 WRITES_PER_S = 100
 DEVICES = sized(15_000, 30)
 
@@ -68,19 +68,16 @@ def resident_kib() -> float:
 
 def secure(user_count: int) -> list[str]:
     """Returns a token for each new user of the role `device`. Anonymous clients may write too."""
+    admin = Admin("allow write bench/#", "allow monitor")
+    admin.add_role("device", "allow write devices/%u/#")
 
     def add_user(number: int) -> str:
-        call(f"/v1/security/users/device-{number}", "PUT", {"roles": ["device"]})
-        token = call("/v1/security/tokens", "POST", {"user": f"device-{number}", "rules": ["allow write #"]})
+        admin.call(f"/v1/security/users/device-{number}", "PUT", {"roles": ["device"]})
+        token = admin.call("/v1/security/tokens", "POST", {"user": f"device-{number}", "rules": ["allow write #"]})
         return str(token["token"])
 
-    call("/v1/security/roles/everyone", "PUT", {"rules": ["allow write bench/#", "allow monitor"]})
-    call("/v1/security/roles/device", "PUT", {"rules": ["allow write devices/%u/#"]})
     with ThreadPoolExecutor(16) as pool:
-        tokens = list(pool.map(add_user, range(user_count)))
-    call("/v1/security/users/admin", "PUT", {"roles": ["admin"], "password": PASSWORD})
-    administer("security", "enforce", "--yes")
-    return tokens
+        return list(pool.map(add_user, range(user_count)))
 
 
 def administer(*arguments: str) -> None:

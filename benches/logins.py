@@ -16,9 +16,9 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from cluster import DIVIDED_CORES, NODES, URL, Cluster, addresses, call, metric, started, until
+from cluster import DIVIDED_CORES, NODES, URL, Cluster, addresses, metric, started, until
 from script import new_parser, program, report, sized
-from users import Http, add_user
+from users import Admin, Http
 
 # The size of one check in the file `password-cache`, without its share of a frame.
 CHECK_BYTES = 40
@@ -45,11 +45,9 @@ def add_tokens(users: list[str], token: str) -> list[str]:
 
 def create_devices(count: int, folder: Path) -> dict[str, list[str]]:
     """Switches the rules on, and returns the lines for `banyan-bench connect --logins` of each kind."""
-    call("/v1/security/roles/everyone", "PUT", {"rules": ["allow monitor"]})
-    call("/v1/security/roles/device", "PUT", {"rules": ["allow write devices/%u/#"]})
-    token = add_user("admin", ["admin"])
-    Http(token).ask("PUT", "/v1/security/users/admin", {"roles": ["admin"], "password": "benchmark"})
-    assert Http(token).ask("PUT", "/v1/security", {"mode": "enforce"})[0] == 200
+    admin = Admin("allow monitor")
+    admin.add_role("device", "allow write devices/%u/#")
+    token = admin.token
 
     names, passwords = [f"generated-{number}" for number in range(count)], folder / "passwords.csv"
     import_users("generated", names, "name", folder, token, "--generate-passwords", str(passwords))

@@ -17,10 +17,10 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Any
 
-from cluster import MQTT, call, metric, started
+from cluster import MQTT, metric, started
 from packets import packet, text
 from script import heading, new_parser, report, sized
-from users import Http, add_user, enforce
+from users import Admin, Http
 
 SECONDS = sized(30, 2)
 PUBLISH, PUBACK, SUBSCRIBE = 0x30, 0x40, 0x82
@@ -35,8 +35,7 @@ def main() -> None:
     for name in parser.parse_args().only:
         heading(experiments[name])
         with started({"BANYAN_MESSAGE_KEEP_BYTES": "8 MiB"}, size=1):
-            call("/v1/security/roles/everyone", "PUT", {"rules": ["allow monitor"]})
-            experiments[name]()
+            experiments[name](Admin("allow monitor"))
 
 
 class Mqtt:
@@ -82,31 +81,30 @@ class Mqtt:
         self.socket.close()
 
 
-def add_narrow_roles(count: int) -> list[str]:
+def add_narrow_roles(admin: Admin, count: int) -> list[str]:
     """Roles with 256 rules each, all with `+`."""
     for role in range(count):
         narrow = [f"allow read r/+/{role}-{number}" for number in range(256)]
-        call(f"/v1/security/roles/narrow-{role}", "PUT", {"rules": narrow})
+        admin.add_role(f"narrow-{role}", *narrow)
     return [f"narrow-{role}" for role in range(count)]
 
 
-def unlimited() -> None:
+def unlimited(admin: Admin) -> None:
     """B has a quota, and its role has no limits"""
-    compare({})
+    compare(admin, {})
 
 
-def limited() -> None:
+def limited(admin: Admin) -> None:
     """the role of B also limits its groups, subscriptions and rates"""
-    compare(LIMITS)
+    compare(admin, LIMITS)
 
 
-def compare(limits: dict[str, int]) -> None:
-    call("/v1/security/roles/a", "PUT", {"rules": ["allow read,write a/#"]})
-    call("/v1/security/roles/b", "PUT", {"rules": ["allow read,write b/#"], "limits": limits})
-    call("/v1/quotas/b", "PUT", {"bytes": sized(32 << 20, 5 << 20)})
-    a, b = add_user("a", ["a"], tenant="a"), add_user("b", ["b", *add_narrow_roles(10)], tenant="b")
-    admin = enforce()
-    admin.connection.close()  # it would be idle for too long
+def compare(admin: Admin, limits: dict[str, int]) -> None:
+    admin.add_role("a", "allow read,join,write a/#")
+    admin.add_role("b", "allow read,join,write b/#", limits=limits)
+    admin.call("/v1/quotas/b", "PUT", {"bytes": sized(32 << 20, 5 << 20)})
+    a = admin.add_user("a", ["a"], tenant="a")
+    b = admin.add_user("b", ["b", *add_narrow_roles(admin, 10)], tenant="b")
     alone = work(a, lambda: True)
     with careless(b) as has_done_all:
         beside = work(a, has_done_all)
@@ -116,7 +114,7 @@ def compare(limits: dict[str, int]) -> None:
     report("messages of A", alone.sent_count + beside.sent_count)
     report("lost messages of A", alone.lost_count + beside.lost_count)
     report("refusals of A", len(alone.refusals + beside.refusals))
-    report("writes of B that its quota has refused", json.loads(admin.ask("GET", "/v1/quotas/b")[1])["refused"])
+    report("writes of B that its quota has refused", admin.call("/v1/quotas/b")["refused"])
     report("stored messages at the end, MiB", metric("banyan_messages_kept_bytes") / 2**20)
     if alone.lost_count or beside.lost_count or alone.refusals or beside.refusals:
         sys.exit(f"A has lost messages, or was refused: {(alone.refusals + beside.refusals)[:3]}")
@@ -276,16 +274,16 @@ def open_streams(token: str) -> Iterator[None]:
         yield
 
 
-def rules() -> None:
+def rules(admin: Admin) -> None:
     """the processor time of a change that one feed follows, by the number of its user's rules"""
-    roles, count = add_narrow_roles(10), sized(2_000, 20)
-    tokens = {256 * size: add_user(f"reader-{size}", roles[:size]) for size in (1, 10)}
-    admin, micros = enforce(), {}
+    roles, count = add_narrow_roles(admin, 10), sized(2_000, 20)
+    tokens = {256 * size: admin.add_user(f"reader-{size}", roles[:size]) for size in (1, 10)}
+    writer, micros = Http(admin.token), {}
     for rule_count, token in tokens.items():
         with Http(token).open("GET", "/v1/changes?feed=continuous&since=now") as feed:
             before = metric("process_cpu_seconds_total")
             for number in range(count):
-                admin.ask("PUT", f"/v1/topics/r/{number}/0-0", 1)
+                writer.ask("PUT", f"/v1/topics/r/{number}/0-0", 1)
                 while b'"topic"' not in feed.readline():
                     pass
             micros[rule_count] = 1e6 * (metric("process_cpu_seconds_total") - before) / count

@@ -15,9 +15,9 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass
 from http.client import HTTPException
 
-from cluster import HTTP, call, limited, metric, until
+from cluster import HTTP, limited, metric, until
 from script import report
-from users import Http, add_user, enforce
+from users import Admin, Http
 from vehicles import CITIES, FLEET, SIZES, LiveQuery, QueryError, fleet_node, low_batteries, query, request, root
 
 from clients import import_lines
@@ -93,12 +93,10 @@ def crowd(_: int) -> None:
 
 def add_users() -> tuple[str, str]:
     """Returns the tokens of a user that may read everything, and of one that has the first city."""
-    call("/v1/security/roles/everyone", "PUT", {"rules": ["allow monitor"]})
-    call("/v1/security/roles/greedy", "PUT", {"rules": ["allow read #"]})
-    call("/v1/security/roles/modest", "PUT", {"rules": [f"allow read,write fleet/{CITIES[0]}/#"]})
-    tokens = add_user("greedy", ["greedy"]), add_user("modest", ["modest"])
-    enforce().connection.close()
-    return tokens
+    admin = Admin("allow monitor")
+    admin.add_role("greedy", "allow read #")
+    admin.add_role("modest", f"allow read,write fleet/{CITIES[0]}/#")
+    return admin.add_user("greedy", ["greedy"]), admin.add_user("modest", ["modest"])
 
 
 def report_answers(flood: Flood, answers: list[tuple[str, str]], held: float | None) -> list[str]:

@@ -10,9 +10,9 @@ from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import closing
 from http.client import HTTPException
 
-from cluster import LIMIT_BYTES, call, metric
+from cluster import LIMIT_BYTES, metric
 from script import IS_SMALLEST, report, sized
-from users import Http, add_user, enforce
+from users import Admin, Http
 from vehicles import (
     FIRST_50,
     FLEET,
@@ -92,11 +92,9 @@ def paths(_: int) -> None:
 
 def add_users() -> tuple[str, str]:
     """Returns the tokens of two users that may read the fleet."""
-    call("/v1/security/roles/everyone", "PUT", {"rules": ["allow monitor"]})
-    call("/v1/security/roles/reader", "PUT", {"rules": ["allow read fleet/#"]})
-    tokens = add_user("greedy", ["reader"]), add_user("modest", ["reader"])
-    enforce().connection.close()
-    return tokens
+    admin = Admin("allow monitor")
+    admin.add_role("reader", "allow read fleet/#")
+    return admin.add_user("greedy", ["reader"]), admin.add_user("modest", ["reader"])
 
 
 def passes_of(token: str) -> float:

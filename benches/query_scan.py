@@ -9,11 +9,11 @@ from collections.abc import Callable
 from contextlib import closing
 from typing import Any, NamedTuple
 
-from cluster import call, metric
+from cluster import metric
 from postgres import Session, postgres
 from query_lag import Publisher, publish
 from script import IS_SMALLEST, report, sized
-from users import Http, add_user, enforce
+from users import Admin, Http
 from vehicles import CITIES, FIRST_50, FLEET, SIZES, by_serial, compact, fleet_node, get, query, root, state, vehicle
 
 REPEATS_PER_ROUND = sized(3, 2)
@@ -98,11 +98,9 @@ def fill(database: Session) -> None:
 
 def add_customer() -> str:
     """Returns the token of a user that may read the first city. The devices still report without a login."""
-    call("/v1/security/roles/everyone", "PUT", {"rules": ["allow monitor", "allow write fleet/#"]})
-    call("/v1/security/roles/customer", "PUT", {"rules": [f"allow read fleet/{CITIES[0]}/#"]})
-    token = add_user("customer", ["customer"])
-    enforce().connection.close()
-    return token
+    admin = Admin("allow monitor", "allow write fleet/#")
+    admin.add_role("customer", f"allow read fleet/{CITIES[0]}/#")
+    return admin.add_user("customer", ["customer"])
 
 
 def compare(

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from cluster import MQTT, started
 from script import new_parser, report, run_experiments, sized
-from users import Http, enforce
+from users import Admin, Http
 
 CONNECTIONS = sized((500, 5_000), (5, 50))
 # Changes are spread over a period, so that the time includes the work that they cause later.
@@ -66,7 +66,7 @@ def changes(rounds: int) -> None:
     """CPU time of each change beyond that of the idle node, in milliseconds."""
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     with started(size=1) as cluster, ExitStack() as clients:
-        pid, admin, numbers = cluster.nodes[0].pid, enforce(), itertools.count()
+        pid, admin, numbers = cluster.nodes[0].pid, Http(Admin().token), itertools.count()
         ask(admin, "PUT", "roles/device", {"rules": ["allow read,write devices/%u/#"]})
         kinds: dict[str, Callable[[], object]] = {
             "user": lambda: ask(

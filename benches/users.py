@@ -1,9 +1,13 @@
 """Users of the nodes of cluster.py, and their keep-alive connections."""
 
+import base64
 import http.client
 import json
+from typing import Any
 
 from cluster import HTTP, call
+
+PASSWORD = "seven-quiet-herons-wade"
 
 
 class Http:
@@ -21,14 +25,24 @@ class Http:
         return response.status, response.read()
 
 
-def add_user(name: str, roles: list[str], **settings: str) -> str:
-    """Returns its token."""
-    call(f"/v1/security/users/{name}", "PUT", {"roles": roles, **settings})
-    return str(call("/v1/security/tokens", "POST", {"user": name, "rules": ["allow admin"]})["token"])
+class Admin:
+    """Creates the user `admin`, and enforces the rules. Anonymous clients stay connected if `of_everyone` has rules."""
 
+    def __init__(self, *of_everyone: str) -> None:
+        call("/v1/security", "PUT", {"mode": "observe"})
+        call("/v1/security/users/admin", "PUT", {"roles": ["admin"], "password": PASSWORD})
+        login = "Basic " + base64.b64encode(f"admin:{PASSWORD}".encode()).decode()
+        self.token = str(call("/v1/security/tokens", "POST", {"rules": ["allow admin"]}, login=login)["token"])
+        self.add_role("everyone", *of_everyone)
+        self.call("/v1/security", "PUT", {"mode": "enforce"})
 
-def enforce() -> Http:
-    admin = Http(add_user("admin", ["admin"]))
-    admin.ask("PUT", "/v1/security/users/admin", {"roles": ["admin"], "password": "benchmark"})
-    assert admin.ask("PUT", "/v1/security", {"mode": "enforce"})[0] == 200
-    return admin
+    def call(self, path: str, method: str = "GET", body: object = None) -> Any:
+        return call(path, method, body, login=f"Bearer {self.token}")
+
+    def add_role(self, name: str, *rules: str, **settings: object) -> None:
+        self.call(f"/v1/security/roles/{name}", "PUT", {"rules": rules, **settings})
+
+    def add_user(self, name: str, roles: list[str], **settings: str) -> str:
+        """Returns its token."""
+        self.call(f"/v1/security/users/{name}", "PUT", {"roles": roles, **settings})
+        return str(self.call("/v1/security/tokens", "POST", {"user": name, "rules": ["allow admin"]})["token"])

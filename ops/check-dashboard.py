@@ -24,6 +24,7 @@ OPS = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(OPS.parent / "benches"))
 from cluster import DIVIDED_CORES, HTTP, MQTT, URL, started
 from script import program
+from users import Admin
 
 PROMETHEUS = 29090
 NODES = [f"127.0.0.1:{HTTP + i}" for i in range(3)]
@@ -113,9 +114,6 @@ def main():
             return process
 
         try:
-            # Two panels are empty without a backup and something that expires.
-            for command in "user set app --no-password", "token create --for app --allow monitor --expires 90d", "snapshot save backup":
-                subprocess.run([program("banyanctl"), "--endpoint", URL, *command.split()], cwd=directory, stdout=log, check=True)
             fetch(f"http://{NODES[0]}/couch/home", method="PUT")
             job = {"database": "home", "remote": f"http://{NODES[1]}/couch/home"}
             fetch(f"http://{NODES[0]}/v1/sync/jobs/link", json.dumps(job).encode(), "PUT")
@@ -125,6 +123,11 @@ def main():
             fetch(f"http://{NODES[0]}/v1/sources/idle?try=false", json.dumps(source).encode(), "PUT")
             fetch(f"http://{NODES[0]}/v1/keeps/idle", b'{"filter": "unused"}', "PUT")
             fetch(f"http://{NODES[0]}/v1/alerts/idle", b'{"filter": "unused/+", "where": "$.state"}', "PUT")
+            # Two panels are empty without a backup and something that expires.
+            admin = Admin("allow read,write #", "allow monitor")
+            for command in "token create --allow monitor --expires 90d", "snapshot save backup":
+                ctl = [program("banyanctl"), "--endpoint", URL, "--token", admin.token]
+                subprocess.run([*ctl, *command.split()], cwd=directory, stdout=log, check=True)
             (directory / "rules.yml").write_text((OPS / "prometheus/rules.yml").read_text())
             config = (OPS / "prometheus/prometheus.yml").read_text()
             config = config.replace("15s", "1s").replace(
