@@ -1,4 +1,4 @@
-# The same as prometheus.yml, for nodes with TLS whose rules apply. Prometheus needs the right `monitor`:
+# The same as prometheus.yml, for nodes with TLS whose rules apply. Prometheus needs the right `monitor`. As an administrator:
 #
 #   banyanctl role set monitor 'allow monitor'
 #   banyanctl user set prometheus --role monitor --no-password
