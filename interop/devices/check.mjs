@@ -56,8 +56,7 @@ await shell(`
     echo ${PASSWORD} | banyanctl user set \${user%:*} --ask-password --role \${user#*:}
   done
   banyanctl history set plant 'plant/#'
-  banyanctl presence set
-  banyanctl security enforce --yes`)
+  banyanctl presence set`)
 
 /** @type {(node: (typeof nodes)[0], from: string, options: import('mqtt').IClientOptions) => Promise<import('mqtt').MqttClient>} */
 function connect(node, from, options) {

@@ -5,6 +5,7 @@ import { randomBytes } from 'node:crypto'
 import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs'
 import { setTimeout } from 'node:timers/promises'
 
+import { createAdmin } from '../support/admin.mjs'
 import { eventually, range, step } from '../support/check.mjs'
 import { call } from '../support/http.mjs'
 import { hosts, startAll } from './hosts.mjs'
@@ -36,6 +37,7 @@ async function untilReady() {
 
 try {
   await startAll('small', '')
+  await createAdmin([first], PASSWORD, 'observe')
   const users = range(100).map((number) => `device-${number}`)
   for (const user of users) await call('PUT', `${first.url}/v1/security/users/${user}`, { password: PASSWORD })
   await small.kill()

@@ -5,7 +5,7 @@ import { randomUUID } from 'node:crypto'
 
 import mqtt from 'mqtt'
 
-import { signIn } from '../support/admin.mjs'
+import { createAdmin } from '../support/admin.mjs'
 import { becomes, eventually, range, step } from '../support/check.mjs'
 import { startCluster, untilUpgraded } from '../support/cluster.mjs'
 import { call } from '../support/http.mjs'
@@ -18,6 +18,7 @@ env.SSL_CERT_FILE = provider.ca
 let nodes = await startCluster('providers', 3)
 await untilUpgraded(nodes)
 
+await createAdmin(nodes, 'secret')
 const security = `${nodes[0].url}/v1/security`
 await call('PUT', `${security}/roles/everyone`, { rules: ['allow monitor'] })
 await call('PUT', `${security}/roles/plant`, { rules: ['allow read,write plant/%{site}/#'] })
@@ -25,11 +26,8 @@ await assert.rejects(
   call('PUT', `${security}/roles/x`, { rules: ['allow read %{custom:site}'] }),
   /400.*--attribute NAME=custom:site/,
 )
-await call('PUT', `${security}/users/admin`, { roles: ['admin'], password: 'secret' })
-await signIn(nodes[0].url, 'secret')
 const ctl = (command) => nodes[0].ctl(command)
 const json = async (command) => JSON.parse(await ctl(`-o json ${command}`))
-await ctl('security enforce --yes')
 
 const put = (token, node = nodes[0], site = 7) =>
   fetch(`${node.url}/v1/topics/plant/${site}/oven`, { method: 'PUT', body: 'on', headers: { Authorization: `Bearer ${token}` } })

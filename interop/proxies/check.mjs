@@ -96,7 +96,6 @@ await step('a network admits only its clients, over HTTP and WebSocket', async (
   const [auth, user] = [`admin:${PASSWORD}`, { roles: ['admin'], password: PASSWORD }]
   await ok('v1/security/users/admin', { json: user })
   await ok('v1/security/users/office', { auth, json: { ...user, networks: [OFFICE] } })
-  await ok('v1/security', { auth, json: { mode: 'enforce' } })
   for (const { url } of nodes) await becomes(async () => (await fetch(`${url}/v1/topics/lamp`)).status, 401)
   for (const headers of CLAIMS) {
     assert.equal(await status('v1/topics/lamp', { auth: `office:${PASSWORD}`, localAddress: OUTSIDE, headers }), 401)

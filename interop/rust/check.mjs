@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import { createInterface } from 'node:readline'
 
-import { signIn } from '../support/admin.mjs'
+import { createAdmin } from '../support/admin.mjs'
 import { becomes, eventually, step } from '../support/check.mjs'
 import { startCluster, untilUpgraded } from '../support/cluster.mjs'
 import { call } from '../support/http.mjs'
@@ -110,10 +110,8 @@ await step('after a reset, the copy is replaced', async () => {
   await Promise.all(nodes.map((node) => node.start()))
   await atThird('DELETE', 'screws')
   // A change of the rules ends all positions.
-  await call('PUT', `${third.url}/v1/security/users/admin`, { password: 'correct horse battery', roles: ['admin'] })
-  await signIn(third.url, 'correct horse battery')
-  await third.ctl('security enforce --yes')
-  await third.ctl('security open')
+  await createAdmin([third], 'correct horse battery')
+  await third.ctl('security observe')
   stock.child.kill('SIGCONT')
   await equalsTheCluster(stock)
   assert.equal(logged(stock, /must be loaded again/).length, 1)

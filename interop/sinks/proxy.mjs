@@ -11,6 +11,7 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 
 import { Key } from '../providers/support/provider.mjs'
+import { createAdmin } from '../support/admin.mjs'
 import { becomes, eventually, range, step } from '../support/check.mjs'
 import { startCluster, untilUpgraded } from '../support/cluster.mjs'
 import { call } from '../support/http.mjs'
@@ -161,6 +162,7 @@ await step('a job through a proxy', async () => {
 
 await step('a key set through a proxy', async () => {
   await restartWith({ ...both(guardedPort, LOGIN), SSL_CERT_FILE: join(directory, 'ours/ca.crt') })
+  await createAdmin([node], 'correct horse')
   await node.ctl(`issuer set ours --issuer ${secureUrl} --audience banyan --keys-url ${secureUrl}/keys`)
   await eventually(() => node.ctl(`issuer check ${signingKey.sign({ iss: secureUrl, aud: 'banyan' })}`))
 })

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 
 import { eventually, range } from './check.mjs'
-import { call } from './http.mjs'
+import { call, tokens } from './http.mjs'
 import { freePort, kill, launch, logTo, run } from './sandbox.mjs'
 
 export class Node {
@@ -45,7 +45,8 @@ export class Node {
 
   /** @param {string} command the arguments of `banyanctl`, separated by spaces */
   ctl(command) {
-    return run('banyanctl', [`--endpoint=${this.url}`, ...command.split(' ')])
+    const login = tokens.has(this.url) ? [`--token=${tokens.get(this.url)}`] : []
+    return run('banyanctl', [`--endpoint=${this.url}`, ...login, ...command.split(' ')])
   }
 
   /** @param {string} path below `/v1` */

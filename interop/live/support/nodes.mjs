@@ -51,9 +51,9 @@ export async function setRules(node, user, rules, isNew) {
 }
 
 export async function enforce(node) {
-  await fetch(`${node.url}/v1/security/users/admin`, {
+  const response = await fetch(`${node.url}/v1/security/users/admin`, {
     method: 'PUT',
     body: JSON.stringify({ password: PASSWORD, roles: ['admin'] }),
   })
-  await asAdmin(node, 'PUT', 'security', { mode: 'enforce' })
+  assert(response.ok, await response.text())
 }

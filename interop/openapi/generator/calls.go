@@ -32,6 +32,7 @@ func main() {
 	follow(client, revision)
 	query(client)
 	transact(client, revision)
+	configuration.AddDefaultHeader("Authorization", "Bearer "+os.Args[2])
 	administer(client)
 	fmt.Println("Go client of OpenAPI Generator: all calls passed")
 }

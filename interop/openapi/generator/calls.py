@@ -115,5 +115,6 @@ list_pages()
 follow(last_revision)
 query()
 transact(last_revision)
+client.default_headers["Authorization"] = f"Bearer {sys.argv[2]}"
 administer()
 print("Python client of OpenAPI Generator: all calls passed")
