@@ -67,7 +67,7 @@ function stepsAround({ kind: username, relay, urls, attempt }, name) {
         password: (await admin('POST', 'security/tokens', { user: username, rules: ['allow read,write #'] })).token,
       }),
     async connectAsDevice(identifiers, options) {
-      const limited = { user: username, rules: ['allow read,write #'], client_ids: identifiers }
+      const limited = { user: username, rules: ['allow read,join,write #'], client_ids: identifiers }
       const { token } = await admin('POST', 'security/tokens', limited)
       return attempt('connect', urls, { password: token, clientId: name, timeout: PATIENCE_MS, ...options })
     },
@@ -138,7 +138,7 @@ async function play(client, lines, name) {
   client.relay.nodes = nodes
   const around = stepsAround(client, name)
   around.online()
-  await around.rules('allow read,write #')
+  await around.rules('allow read,join,write #')
   let result
   for (const line of lines) {
     const [, verb, given, arrow, expected] = /^(\S+)(.*?)(?: ([=~]>) (.*))?$/.exec(line.replaceAll('@', name))
