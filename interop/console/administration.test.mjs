@@ -9,6 +9,7 @@ import { rootCertificates } from 'node:tls'
 
 import mqtt from 'mqtt'
 
+import { createAdmin } from '../support/admin.mjs'
 import { becomes, range } from '../support/check.mjs'
 import { startCluster, untilUpgraded } from '../support/cluster.mjs'
 import { call } from '../support/http.mjs'
@@ -16,7 +17,7 @@ import { closePages, dialog, enter, fullyLoaded, go, openPage, press, row, see }
 import { makeConflict, startNodes, write } from './support/data.mjs'
 
 const [node, other] = await startNodes()
-const open = (route) => openPage(`${node.url}/console/#/${route}`)
+const open = (route, options) => openPage(`${node.url}/console/#/${route}`, options)
 const api = (method, path, body) => call(method, `${node.url}/v1/${path}`, body)
 const connect = (options) => mqtt.connectAsync({ port: node.ports.mqtt, protocolVersion: 5, reconnectPeriod: 0, ...options })
 const PASSWORD = 'corréct horse'
@@ -114,10 +115,13 @@ test('an empty tree offers a keep rule, and a source brings the kept value to an
   await site.kill()
 })
 
-test('a definition that cannot work has its warning until it is corrected', async () => {
+test('a definition that cannot work is refused, and a doubtful one has its warning until it is corrected', async () => {
   const page = await open('keep')
-  await create(page, 'keep', 'rule', { Name: 'alerts', 'Topic filter': 'fleet/*/<b>/alert' })
-  await see(page, 'alerts: filter: `fleet/*/<b>/alert` matches only')
+  await press(page, 'New rule')
+  await enter(dialog(page), { Name: 'alerts', 'Topic filter': 'fleet/*/alert' }, 'Save')
+  await see(dialog(page).getByRole('alert'), 'Write `fleet/+/alert`')
+  await enter(dialog(page), { 'Topic filter': 'fleet/+/a<b>/alert/' }, 'Save')
+  await see(page, 'alerts: filter: `fleet/+/a<b>/alert/` matches only')
   if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/keep-warning.png` })
   await press(page, 'Edit')
   await enter(dialog(page), { 'Topic filter': 'fleet/+/+/alert' }, 'Save')
@@ -414,9 +418,42 @@ test('a job is added, paused, run and deleted', async () => {
   await see(page, 'No jobs')
 })
 
+test('the form of the first user warns, and the cluster then enforces its rules', async () => {
+  const [fresh] = await startCluster('fresh', 1)
+  await untilUpgraded([fresh])
+  const anonymous = await connect({ port: fresh.ports.mqtt })
+  const page = await openPage(`${fresh.url}/console/#/security`)
+  await page.getByRole('link', { name: 'Create an administrator' }).click()
+  await press(page, 'New user')
+  await see(dialog(page), 'those without are disconnected')
+  assert.equal(await dialog(page).getByLabel('Roles').inputValue(), 'admin')
+  if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/first-user.png` })
+  await enter(dialog(page), { Name: 'root', Password: PASSWORD, Roles: '' }, 'Save')
+  await see(dialog(page).getByRole('alert'), 'no administrator')
+  await enter(dialog(page), { Roles: 'admin' }, 'Save')
+
+  await signIn(page, { User: 'root', Password: PASSWORD })
+  await becomes(() => anonymous.connected, false)
+  await assert.rejects(fresh.get('topics'), /: 401 /)
+  await go(page, 'security')
+  await see(page.locator('.card.current'), /^enforce$/)
+  await becomes(() => page.locator('.card h2').allTextContents(), ['observe', 'enforce'])
+  await go(page, 'security/users')
+  await press(page, 'New user')
+  assert.equal(await dialog(page).getByLabel('Roles').inputValue(), '')
+  assert.doesNotMatch(await dialog(page).textContent(), /disconnected/)
+  await closePages()
+  await fresh.kill()
+})
+
 let token
 
 test('a tenant has its own session, group and policy, and a quota', async () => {
+  const anonymous = await open('security')
+  await press(anonymous, 'Set observe…')
+  await press(dialog(anonymous), 'Set observe')
+  await see(anonymous, 'The mode is observe')
+  await createAdmin([node], PASSWORD, 'observe')
   const page = await open('security/users')
   await create(page, 'security/users', 'user', { Name: 'zed', Password: PASSWORD, Tenant: 'acme' })
   const login = { username: 'zed', password: PASSWORD }
@@ -449,14 +486,12 @@ test('a role, a user and a token are created, and a refusal is found before the 
   await enter(dialog(page), { Rules: 'allow read,write plant/#' }, 'Save')
   await see(page, 'Saved the role')
   await create(page, 'security/users', 'user', { Name: 'ana', Password: PASSWORD })
-  await press(page, 'Edit')
+  await press(page.getByRole('row', { name: /^ana / }), 'Edit')
   await call('PUT', `${node.url}/v1/security/users/ana`, { disabled: true })
   await enter(dialog(page), { Roles: 'plant' }, 'Save')
   await see(page, 'someone else has changed this')
   await press(page, 'Save')
   await page.getByRole('row', { name: /^ana enabled plant\W+password/ }).waitFor()
-  await create(page, 'security/users', 'user', { Name: 'root', Password: PASSWORD, Roles: 'admin' })
-  await signIn(page, { User: 'root', Password: PASSWORD })
   await create(page, 'security/tokens', 'token', { User: 'ana', Rules: 'allow read #' }, 'Create')
   token = await dialog(page)
     .getByText(/^bnyn_/)
@@ -468,9 +503,6 @@ test('a role, a user and a token are created, and a refusal is found before the 
   await enter(page, { User: 'ana', Topic: 'plant/7' }, 'Check')
   await see(page, 'The rule allow read,write plant/# of the role plant decides.')
   await go(page, 'security')
-  await press(page, 'Set observe…')
-  await press(dialog(page), 'Set observe')
-  await see(page, 'The mode is observe')
   await fetch(`${node.url}/v1/topics/secret`, { headers: { Authorization: `Bearer ${token}` } })
   await press(page, 'Set enforce…')
   await see(dialog(page), 'read secret')
@@ -481,7 +513,7 @@ test('a role, a user and a token are created, and a refusal is found before the 
 })
 
 test('a missing right hides topics, and disables button and screen', async () => {
-  const page = await open('topics/plant/0')
+  const page = await open('topics/plant/0', { isSignedOut: true })
   await signIn(page, { 'Or a token': token })
   await row(page, 'plant/0').waitFor()
   assert.equal(await page.locator('[aria-level="1"]').count(), 1)
@@ -495,7 +527,7 @@ test('a missing right hides topics, and disables button and screen', async () =>
 })
 
 test('a sign-in outlasts a reload and its node, and ends by signing out', async () => {
-  const page = await open('topics/plant/0')
+  const page = await open('topics/plant/0', { isSignedOut: true })
   await enter(dialog(page), { User: 'ana', Password: 'wrong' }, 'Sign in')
   await dialog(page).getByRole('alert').waitFor()
   await signIn(page, { Password: PASSWORD })

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { afterEach, test } from 'node:test'
 
+import { createAdmin } from '../support/admin.mjs'
 import { becomes, range } from '../support/check.mjs'
 import { call } from '../support/http.mjs'
 import { closePages, dialog, enter, go, openPage, press, see } from './support/browser.mjs'
@@ -13,7 +14,7 @@ const MANY = Number(process.env.ALERTS ?? 5000)
 
 const [node] = await startNodes(1)
 const api = (method, path, body) => call(method, `${node.url}/v1/${path}`, body)
-const open = (route) => openPage(`${node.url}/console/#/${route}`)
+const open = (route, options) => openPage(`${node.url}/console/#/${route}`, options)
 const tableOf = (filter, more = {}) => `table?${new URLSearchParams({ filter, ...more })}`
 const put = (values) =>
   write(
@@ -70,6 +71,7 @@ test('the condition and the filters of the table become an alert, which marks it
 })
 
 test('the form shows each refusal at its field, and a warning before it saves', async () => {
+  await createAdmin([node], PASSWORD, 'observe')
   await api('PUT', 'security/roles/pager', { rules: ['allow read cold/+/alerts/#'] })
   const page = await open(tableOf('cold/+'))
   await press(page, 'Alert on this')
@@ -109,7 +111,7 @@ test('the form shows each refusal at its field, and a warning before it saves', 
 
 test('the list is live and has the oldest first, and an administrator changes and deletes definitions', async () => {
   await put({ 'tanks/z/level': '95', 'tanks/m/level': '"low"' })
-  const page = await openPage('about:blank')
+  const page = await openPage(`${node.url}/health/ready`)
   await page.clock.setSystemTime(Date.now() + 86_400_000)
   await page.goto(`${node.url}/console/#/alerts`)
   await see(page, 'No alerts are defined')
@@ -153,7 +155,7 @@ test('a long list is read again when an alert changes, and otherwise rarely', as
   await api('PUT', 'alerts/all', { filter: 'many/+', where: '$.level > 0' })
   await untilRaised(MANY)
   // The clock of the page moves only when the test moves it.
-  const page = await openPage('about:blank')
+  const page = await openPage(`${node.url}/health/ready`)
   let now = Date.now()
   const pass = (ms) => page.clock.setFixedTime((now += ms))
   const seeCount = (count, rows = '25') => see(page, `The oldest ${rows} of ${count.toLocaleString('en')} raised alerts`)
@@ -193,15 +195,14 @@ test('a customer sees its own alerts and no others, and an operator only reads t
     await api('PUT', `security/roles/${name}`, { rules })
     await api('PUT', `security/users/${name}`, { roles: [name], password: PASSWORD })
   }
-  await api('PUT', 'security/users/root', { roles: ['admin'], password: PASSWORD })
   async function putAs(user, path, body) {
     const headers = { Authorization: `Basic ${btoa(`${user}:${PASSWORD}`)}`, 'Content-Type': 'application/json' }
     const response = await fetch(`${node.url}/v1/${path}`, { method: 'PUT', headers, body: JSON.stringify(body) })
     assert(response.ok, await response.text())
   }
-  await putAs('root', 'security', { mode: 'enforce' })
+  await api('PUT', 'security', { mode: 'enforce' })
   async function signedIn(name) {
-    const page = await open('alerts')
+    const page = await open('alerts', { isSignedOut: true })
     await enter(dialog(page), { User: name, Password: PASSWORD }, 'Sign in')
     await page.getByRole('button', { name, exact: true }).waitFor()
     return page
@@ -222,7 +223,7 @@ test('a customer sees its own alerts and no others, and an operator only reads t
   await see(page, 'No alerts that you may read')
   await go(page, 'alerts')
   await see(page, '2 raised alerts')
-  await putAs('root', 'security/roles/acme', { rules: ['allow read shops/acme/2/alerts/#'] })
+  await api('PUT', 'security/roles/acme', { rules: ['allow read shops/acme/2/alerts/#'] })
   await becomes(() => column(page, 'Object'), ['shops/acme/2'])
   assert.deepEqual(refused, [])
 

@@ -6,6 +6,7 @@ import { afterEach, test } from 'node:test'
 
 import mqtt from 'mqtt'
 
+import { createAdmin } from '../support/admin.mjs'
 import { becomes, range } from '../support/check.mjs'
 import { call } from '../support/http.mjs'
 import { closePages, dialog, enter, go, openPage, press, see } from './support/browser.mjs'
@@ -17,7 +18,7 @@ const CITIES = ['berlin', 'lisbon', 'nairobi', 'osaka']
 
 const [node] = await startNodes(1)
 const api = (method, path, body) => call(method, `${node.url}/v1/${path}`, body)
-const open = (route) => openPage(`${node.url}/console/#/${route}`)
+const open = (route, options) => openPage(`${node.url}/console/#/${route}`, options)
 const connect = (options) => mqtt.connectAsync({ port: node.ports.mqtt, protocolVersion: 5, reconnectPeriod: 0, ...options })
 const follow = (within, name) => within.getByRole('link', { name, exact: true }).click()
 const column = (page, title) => page.locator(`td[data-title="${title}"]`).allTextContents()
@@ -109,16 +110,17 @@ test('the console speaks of workers, and of the list of nodes', async () => {
 test('a value leads to the session of its writer, and the session to its topics', async () => {
   const clientId = 'van "1"/a'
   await api('PUT', 'presence', { topic: 'presence/%c' })
+  await write(node, [
+    { topic: 'vans/1/desired', payload: '8' },
+    { topic: 'jobs/1', payload: '9' },
+  ])
+  await createAdmin([node], PASSWORD, 'observe')
   await api('PUT', 'security/users/zed', { password: PASSWORD, tenant: 'acme', attributes: { city: 'oslo' } })
   const [own, twin] = await Promise.all(
     [{ username: 'zed', password: PASSWORD }, {}].map((login) => connect({ ...login, clientId })),
   )
   await own.subscribeAsync(['vans/1/desired', '$share/vans/jobs/+'], { qos: 1 })
   await own.publishAsync('vans/1/state', '7', { qos: 1, retain: true })
-  await write(node, [
-    { topic: 'vans/1/desired', payload: '8' },
-    { topic: 'jobs/1', payload: '9' },
-  ])
 
   const page = await open('topics/vans/1/state')
   await follow(page, `zed (client ${clientId})`)
@@ -208,7 +210,7 @@ test('users are found among 10,000 by name, role, attribute and tenant', async (
   await see(page, 'city=lisbon')
   const start = Date.now()
   await find({ 'Name contains': 'van-09999' })
-  await see(page, '1 of 10,000 users')
+  await see(page, '1 of 10,001 users')
   console.log(`a search took ${Date.now() - start} ms`)
   assert.deepEqual(await column(page, 'Attributes'), ['city=osaka'])
   await find({ Role: 'gateway' })
@@ -218,12 +220,12 @@ test('users are found among 10,000 by name, role, attribute and tenant', async (
 
   await press(page, 'Delete…')
   await press(dialog(page), 'Delete')
-  await see(page, '1 of 9,999 users')
+  await see(page, '1 of 10,000 users')
   await api('DELETE', `security/users/${nameOf(9999)}`)
   await see(page, 'No user matches')
 
   await find({ Attribute: 'city=lisbon' })
-  await see(page, '2,500 of 9,998 users')
+  await see(page, '2,500 of 9,999 users')
   await press(page, 'Next')
   await becomes(
     names,
@@ -249,12 +251,10 @@ test('each user has the tabs of the screens that it may use', async () => {
     await api('PUT', `security/users/${name}`, { roles: [name], password: PASSWORD })
   }
   const { token } = await api('POST', 'security/tokens', { user: 'operator', rules: ['allow monitor'] })
-  await api('PUT', 'security/users/root', { roles: ['admin'], password: PASSWORD })
-  const headers = { Authorization: `Basic ${btoa(`root:${PASSWORD}`)}`, 'Content-Type': 'application/json' }
-  assert((await fetch(`${node.url}/v1/security`, { method: 'PUT', headers, body: '{"mode":"enforce"}' })).ok)
+  await api('PUT', 'security', { mode: 'enforce' })
 
   async function signedIn(name, login = { User: name, Password: PASSWORD }) {
-    const page = await open('topics/vans/1/state')
+    const page = await open('topics/vans/1/state', { isSignedOut: true })
     await enter(dialog(page), login, 'Sign in')
     await page.getByRole('button', { name, exact: true }).waitFor()
     return page
@@ -282,7 +282,7 @@ test('each user has the tabs of the screens that it may use', async () => {
     }
     await page.close()
   }
-  assert.equal((await tabs(await signedIn('root'))).length, 8)
+  assert.equal((await tabs(await signedIn('admin'))).length, 8)
 
   const limited = await signedIn('operator', { 'Or a token': token })
   assert.deepEqual(await tabs(limited), ['Topics', 'Data flow', 'Cluster'])

@@ -6,6 +6,7 @@ import { afterEach, test } from 'node:test'
 import axe from 'axe-core'
 import mqtt from 'mqtt'
 
+import { createAdmin } from '../support/admin.mjs'
 import { startCluster } from '../support/cluster.mjs'
 import { call } from '../support/http.mjs'
 import { closePages, dialog, enter, go, openPage, press, see } from './support/browser.mjs'
@@ -57,6 +58,8 @@ test('loading and empty', async () => {
   await inspect(page, 'empty', 'No topics yet')
   await visit(page, 'no-result', 'search?filter=a/%23&contains=fern', 'Search everywhere')
   await visit(page, 'no-alerts', 'alerts', 'No alerts are defined')
+  await visit(page, 'open', 'security', 'current mode', 'Set observe…')
+  await visit(page, 'no-users', 'security/users', 'No users', 'New user')
   await page.route('**/v1/sessions*', () => {})
   await go(page, 'sessions')
   await page.getByLabel('Loading').first().waitFor()
@@ -213,15 +216,15 @@ test('views and sync', async () => {
 })
 
 test('security', async () => {
+  await createAdmin(nodes, 'correct horse', 'observe')
   await api('PUT', 'security/roles/demo', { rules: ['allow read,write sites/#', 'allow write maintenance/#'] })
   await api('PUT', 'security/users/ana', { roles: ['demo'], password: 'correct horse', attributes: { city: 'lisbon' } })
-  await api('PUT', 'security/users/root', { roles: ['admin'], password: 'correct horse' })
-  const page = await openPage(address)
+  const page = await openPage(address, { isSignedOut: true })
   await visit(page, 'sign-in', 'security', 'Or a token')
   await enter(dialog(page), { User: 'ana', Password: 'correct horse' }, 'Sign in')
   await visit(page, 'missing-right', 'security', 'Sign in as another user', 'ana')
   await press(page, 'Sign in as another user')
-  await enter(dialog(page), { User: 'root', Password: 'correct horse' }, 'Sign in')
+  await enter(dialog(page), { User: 'admin', Password: 'correct horse' }, 'Sign in')
   await visit(page, 'mode', 'security', 'current mode', 'Set enforce…')
   await visit(page, 'users', 'security/users', 'enabled', 'Edit')
   await visit(page, 'found-users', 'security/users?attribute=lisbon', '1 of 2 users')
@@ -230,10 +233,6 @@ test('security', async () => {
   await go(page, 'security/check')
   await enter(page, { User: 'ana', Topic: 'sites/osaka' }, 'Check')
   await inspect(page, 'check', 'allowed')
-  await go(page, 'security')
-  await press(page, 'Set observe…')
-  await press(dialog(page), 'Set observe')
-  await press(page, 'Dismiss')
   await visit(page, 'refusals', 'security/refusals', 'anonymous')
 })
 

@@ -6,6 +6,7 @@ import { afterEach, test } from 'node:test'
 
 import mqtt from 'mqtt'
 
+import { createAdmin } from '../support/admin.mjs'
 import { becomes, range } from '../support/check.mjs'
 import { call } from '../support/http.mjs'
 import { before, closePages, dialog, download, enter, fullyLoaded, go, openPage, press, row, see } from './support/browser.mjs'
@@ -287,6 +288,7 @@ test('the keyboard alone reaches the last row, edits it and opens its history', 
 })
 
 test('a row opens the session of its user, or of the client that is named like it', async (context) => {
+  await createAdmin(nodes, 'correct horse', 'observe')
   await api('PUT', 'security/users/v7', { password: 'correct horse' })
   await api('PUT', 'presence', { topic: 'linked/x/%u/presence' })
   const connect = (options) => mqtt.connectAsync({ port: node.ports.mqtt, reconnectPeriod: 0, ...options })
@@ -475,14 +477,8 @@ test('a customer sees, counts and exports only its own, and writes only what it 
   const rules = ['allow read fleet/berlin/+/state', 'allow read,write fleet/berlin/+/desired']
   await api('PUT', 'security/roles/customer', { rules })
   await api('PUT', 'security/users/ana', { roles: ['customer'], password: 'correct horse' })
-  await api('PUT', 'security/users/root', { roles: ['admin'], password: 'correct horse' })
-  const admin = async (path, body) => {
-    const headers = { Authorization: `Basic ${btoa('root:correct horse')}`, 'Content-Type': 'application/json' }
-    const response = await fetch(`${node.url}/v1/${path}`, { method: 'PUT', headers, body: JSON.stringify(body) })
-    assert(response.ok, await response.text())
-  }
-  await admin('security', { mode: 'enforce' })
-  const page = await open('table')
+  await api('PUT', 'security', { mode: 'enforce' })
+  const page = await open('table', { isSignedOut: true })
   await enter(page.getByRole('dialog'), { User: 'ana', Password: 'correct horse' }, 'Sign in')
   await page.getByRole('button', { name: 'ana' }).waitFor()
   await go(page, 'table/fleet')
@@ -497,6 +493,6 @@ test('a customer sees, counts and exports only its own, and writes only what it 
   await see(editor(page), 'right to put fleet/berlin/v00004/state')
   await press(page, 'Cancel')
 
-  await admin('security/roles/customer', { rules: ['allow read fleet/osaka/v00003/#'] })
+  await api('PUT', 'security/roles/customer', { rules: ['allow read fleet/osaka/v00003/#'] })
   await becomes(() => roots(page), ['fleet/osaka/v00003'])
 })

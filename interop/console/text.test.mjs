@@ -5,6 +5,7 @@ import { afterEach, test } from 'node:test'
 
 import mqtt from 'mqtt'
 
+import { createAdmin } from '../support/admin.mjs'
 import { call } from '../support/http.mjs'
 import { run } from '../support/sandbox.mjs'
 import { closePages, dialog, enter, go, openPage, press, see } from './support/browser.mjs'
@@ -33,6 +34,7 @@ await call('PUT', `${node.url}/v1/sources/there?try=false`, {
 })
 await call('PUT', `${node.url}/v1/keeps/rule`, { filter: HOSTILE, events: true })
 await call('PUT', `${node.url}/v1/groups/${ENCODED}/policy`, { dead_letters: HOSTILE })
+await createAdmin([node], 'correct horse', 'observe')
 await call('PUT', `${node.url}/v1/security/users/ana`, { attributes: { note: HOSTILE } })
 await publish()
 await makeConflict(node, HOSTILE, [{ a: HOSTILE }, { b: HOSTILE }])

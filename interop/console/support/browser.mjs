@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { chromium } from 'playwright-core'
 
 import { PATIENCE_MS } from '../../support/check.mjs'
+import { tokens } from '../../support/http.mjs'
 
 /** @import { BrowserContextOptions, Locator, Page, Request } from 'playwright-core' */
 
@@ -13,12 +14,21 @@ export const browser = await chromium.launch({ executablePath: process.env.CHROM
 /** @type {string[]} */
 const errors = []
 
-/** @type {(url: string, options?: BrowserContextOptions) => Promise<Page>} */
-export async function openPage(url, options) {
+/**
+ * After `createAdmin`, the page is signed in as that user, unless `isSignedOut`.
+ *
+ * @type {(url: string, options?: BrowserContextOptions & { isSignedOut?: boolean }) => Promise<Page>}
+ */
+export async function openPage(url, { isSignedOut, ...options } = {}) {
   const context = await browser.newContext({ viewport: { width: 1440, height: 900 }, ...options })
   context.setDefaultTimeout(PATIENCE_MS)
   context.on('weberror', (error) => errors.push(String(error.error().stack)))
   context.on('console', (message) => /Content Security Policy|Trusted/.test(message.text()) && errors.push(message.text()))
+  const token = tokens.get(new URL(url).origin)
+  if (token && !isSignedOut) {
+    // The blank page of a new tab has no storage.
+    await context.addInitScript((text) => location.host && sessionStorage.setItem('banyan-token', text), token)
+  }
   const page = await context.newPage()
   await page.goto(url)
   return page
