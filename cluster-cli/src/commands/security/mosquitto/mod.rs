@@ -68,7 +68,9 @@ impl Mosquitto {
         if self.dry_run {
             return Ok(());
         }
-        let Some(cluster) = Unadministered::find(client) else {
+        // Bridges alone are no reason to shut out the clients of an open cluster.
+        let has_accounts = !plan.users.is_empty() || !plan.roles.is_empty();
+        let Some(cluster) = has_accounts.then(|| Unadministered::find(client)).flatten() else {
             return apply::apply(&plan, self.yes, client, output);
         };
         cluster.confirm(client, self.yes)?;
