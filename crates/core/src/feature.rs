@@ -32,6 +32,21 @@ pub const COUNTS_DOCUMENTS: FeatureLevel = FeatureLevel(8);
 /// Apply writes no dead letter, alert, will or presence value that would bring back data of a removed tenant or user.
 pub const CANCELS_PENDING: FeatureLevel = FeatureLevel(8);
 
+/// A sink, a sync job or an issuer may have the setting `proxy`.
+pub const NAMES_PROXIES: FeatureLevel = FeatureLevel(8);
+
+/// Sinks, policies and sync jobs have no mark of the version that has stored them. Their settings alone decide what they do.
+pub const DROPS_MARKS: FeatureLevel = FeatureLevel(8);
+
+/// The first administrator makes the rules apply, no other account can precede it, and a cluster with accounts cannot become open.
+pub const ENFORCES_BY_DEFAULT: FeatureLevel = FeatureLevel(8);
+
+/// Joining a group needs `allow join`, and `\` makes a level of an access rule literal.
+pub const HAS_EXPLICIT_RULES: FeatureLevel = FeatureLevel(8);
+
+/// Nodes accept only peers that prove their secret.
+pub const PROVES_SECRETS: FeatureLevel = FeatureLevel(8);
+
 /// The level that a request needs, and the part of it that needs the level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Need {
@@ -65,8 +80,6 @@ impl FeatureLevel {
     pub const FLOOR: Self = Self(7);
     /// The highest level that this program supports.
     pub const KNOWN: Self = Self(8);
-    /// Nodes accept only peers that prove their secret.
-    pub const PEER_SECRET: Self = Self(8);
 
     /// The level with this number; `None` for 0, which is not a level.
     #[must_use]
@@ -90,12 +103,6 @@ impl FeatureLevel {
     }
 }
 
-/// A sink, a sync job or an issuer may have the setting `proxy`.
-pub const NAMES_PROXIES: FeatureLevel = FeatureLevel(8);
-
-/// Sinks, policies and sync jobs have no mark of the version that has stored them. Their settings alone decide what they do.
-pub const DROPS_MARKS: FeatureLevel = FeatureLevel(8);
-
 impl Default for FeatureLevel {
     fn default() -> Self {
         Self::FIRST
@@ -107,12 +114,6 @@ impl fmt::Display for FeatureLevel {
         self.0.fmt(f)
     }
 }
-
-/// The first administrator makes the rules apply, no other account can precede it, and a cluster with accounts cannot become open.
-pub const ENFORCES_BY_DEFAULT: FeatureLevel = FeatureLevel(8);
-
-/// Joining a group needs `allow join`, and `\` makes a level of an access rule literal.
-pub const HAS_EXPLICIT_RULES: FeatureLevel = FeatureLevel(8);
 
 /// The cluster has a level that this node does not support. The node must stop: it cannot apply the log as the other
 /// members do.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use banyan_core::feature::FeatureLevel;
+use banyan_core::feature::{FeatureLevel, PROVES_SECRETS};
 use banyan_peer::PeerNet;
 use banyan_runtime::blocking;
 use banyan_runtime::net::Net;
@@ -35,7 +35,7 @@ pub(super) fn net(settings: &Settings, components: &Components, net: Arc<dyn Net
 
 /// Lets `net` require proofs once the replica has the level for it, and records that for later starts.
 pub(super) fn require_from_level(settings: &Settings, layers: &Layers, net: &PeerNet, fatal: &Fatal, tasks: &Tasks) {
-    let is_reached = |level: &FeatureLevel| *level >= FeatureLevel::PEER_SECRET;
+    let is_reached = |level: &FeatureLevel| *level >= PROVES_SECRETS;
     // Before the peer port is served. Restored data has the level, but not the file.
     if is_reached(&layers.replica.feature_level()) {
         net.require_proofs();

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use banyan_consensus::Replica;
 use banyan_consensus::leader::proposal_queue::Submission;
-use banyan_core::feature::{FeatureLevel, Need};
+use banyan_core::feature::{FeatureLevel, Need, PROVES_SECRETS};
 use banyan_peer::{Peers, SecretMatch};
 use banyan_storage::fatal::{Fatal, FatalError};
 use tokio::time::Instant;
@@ -175,7 +175,7 @@ impl Levels {
     /// The members that have not proved the current secret of this node, while that is not required yet. If there are none, any two members
     /// have the same one.
     fn other_secrets(&self, status: &ClusterStatus) -> Vec<u64> {
-        if self.current() >= FeatureLevel::PEER_SECRET {
+        if self.current() >= PROVES_SECRETS {
             return Vec::new();
         }
         let differs = |id: &u64| *id != status.node_id && self.peers.secret_match(*id) != Some(SecretMatch::Same);

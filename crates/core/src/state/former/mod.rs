@@ -10,7 +10,8 @@
 //! | `raise` | the migrations in the entry that raises the level |
 //! | `consumers/former` | the rules and migrations that change the private fields of consumers |
 //!
-//! Nothing here may change. The recorded logs in `tests/replay` guard that. Add nothing until the floor rises.
+//! Nothing here may change. The recorded logs in `tests/replay` guard that. Until the floor rises, add only
+//! the migrations of the unreleased level.
 
 mod gates;
 mod raise;

@@ -1,4 +1,4 @@
-//! The migrations of a state whose feature level rises towards the floor.
+//! The migrations of a state whose feature level rises.
 
 use super::{CHANGES_MEANINGS, MARKS_KEPT_VALUES, MARKS_MEANINGS, TELLS_COPIES_APART};
 use crate::feature::{COUNTS_DOCUMENTS, DROPS_MARKS, FeatureLevel, HAS_EXPLICIT_RULES};
