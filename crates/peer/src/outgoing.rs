@@ -125,7 +125,9 @@ impl Link {
 
     fn up(&self, connection: Arc<Connection>, secret: Option<SecretMatch>) {
         self.state.send_modify(|state| {
-            (state.connection, state.error, state.secret) = (Some(connection), String::new(), secret)
+            state.connection = Some(connection);
+            state.error.clear();
+            state.secret = secret;
         });
         self.refused.send_replace(false);
         self.epoch.send_modify(|epoch| *epoch += 1);

@@ -55,7 +55,7 @@ pub(super) struct LeftOut<'a> {
 pub(super) fn run(
     session: &Session<'_>,
     steps: Vec<Step<'_>>,
-    left_out: LeftOut<'_>,
+    left_out: &LeftOut<'_>,
     (wanted, stored): (&Wanted, &Stored),
     options: &RunOptions,
     output: &mut Output<'_>,
@@ -97,7 +97,7 @@ pub(super) fn run(
         (false, true) => output.line(&format!("{count} to make; nothing was changed"))?,
         (false, false) => output.line(&count)?,
     }
-    run.remark(&steps, &left_out);
+    run.remark(&steps, left_out);
     (!differs).then_some(()).ok_or(CliError::Reported(1))
 }
 

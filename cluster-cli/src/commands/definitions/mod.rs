@@ -135,6 +135,6 @@ impl Apply {
         let steps = plan::steps(&wanted, &stored, &pruned)?;
         login_default::check(&wanted, &steps)?;
         let left_out = LeftOut { skipped, lacking };
-        execute::run(&session, steps, left_out, (&wanted, &stored), &self.options, output)
+        execute::run(&session, steps, &left_out, (&wanted, &stored), &self.options, output)
     }
 }

@@ -175,7 +175,7 @@ impl Import {
         self.add_passwords(&mut wanted, &stored)?;
         left_out.skipped.extend(compare::run(&session, &wanted, &mut stored)?);
         let steps = plan::steps(&wanted, &stored, &[])?;
-        execute::run(&session, steps, left_out, (&wanted, &stored), &self.options, output)
+        execute::run(&session, steps, &left_out, (&wanted, &stored), &self.options, output)
     }
 
     /// The cells of `row` that are neither its name nor skipped.

@@ -29,7 +29,7 @@ pub(crate) async fn keep_watching(Layers { replica, alarms, .. }: Layers) -> ! {
     let mut searched_at = None;
     let mut misspelled = Vec::new();
     loop {
-        let level = Some(replica.feature_level()).filter(|_| replica.is_leader());
+        let level = replica.is_leader().then(|| replica.feature_level());
         let unenforced = level.and_then(|_| unenforced(&replica.directory()));
         alarms.set(AlarmKind::RulesUnenforced, replica.node_id(), unenforced);
 

@@ -145,7 +145,7 @@ fn a_join_token_does_not_replace_the_secret() {
                 ("BANYAN_JOIN_TOKEN", token),
                 (SECRET, secret),
             ],
-        )
+        );
     };
     join(NEW);
     assert_eq!(cluster.wait_for_end(1).code(), Some(4));
