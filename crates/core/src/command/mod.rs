@@ -151,6 +151,7 @@ pub use shed::Shed;
 pub use sink::{ChangeSink, SinkHold};
 pub use source::{ChangeSource, DeliveryProof, FingerprintNote, Import, PeerPosition};
 pub use subscribe::{ReplayFrom, SessionSubscription, StoredOptions, Subscribe, Unsubscribe};
+pub(crate) use sync::CHECKPOINT_BYTES_MAX;
 pub use sync::{ChangeSync, DocumentWrite, IncomingRev, SyncChange};
 pub use transaction::{Expectation, ListStep, Patch, Step, Test, Transaction};
 pub use undelivered::{Undelivered, Verdict, failure_text};

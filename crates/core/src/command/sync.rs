@@ -36,7 +36,7 @@ const PUT_READER_LOCAL: u8 = 11;
 const PUT_SHARED_LOCAL: u8 = 12;
 
 /// Size of PouchDB's checkpoints and those of jobs, at most.
-const CHECKPOINT_BYTES_MAX: usize = 2048;
+pub(crate) const CHECKPOINT_BYTES_MAX: usize = 2048;
 
 /// A change of a database, a subtree or a document.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -7,6 +7,7 @@
 use bytes::Bytes;
 
 use super::record::read_versioned;
+use super::sync::Table;
 use super::topic::{key_of_root, topic_of_stored};
 use super::{DefinitionKind, DefinitionRow, FormatError, KeyKind};
 use crate::command::Quota;
@@ -30,14 +31,14 @@ pub struct QuotaRow {
 }
 
 impl QuotaRow {
-    /// Whether the use includes the value or the document with `key`.
+    /// Whether the use includes the row with `key`.
     pub(crate) fn has_counted(&self, key: &[u8]) -> bool {
         self.uncounted.as_ref().is_none_or(|next| key < &next[..])
     }
 }
 
-// One key marks the progress through both kinds of rows.
-const _: () = assert!((KeyKind::Topic as u8) < KeyKind::Sync as u8);
+// One key marks the progress through all kinds of rows.
+const _: () = assert!((KeyKind::Topic as u8) < KeyKind::Sync as u8 && (Table::Document as u8) < Table::Local as u8);
 
 impl DefinitionRow for QuotaRow {
     const KIND: DefinitionKind = DefinitionKind::Quota;

@@ -11,6 +11,9 @@ use crate::limits::BLOB_PIECE_BYTES;
 use crate::metadata::Metadata;
 use crate::wire::{DecodeError, FieldReader, put_count, put_field, put_long_field, put_option};
 
+/// Size of the numbers and digests of an attachment.
+const ATTACHMENT_FIELD_BYTES: u64 = 64;
+
 /// SHA-256 of the bytes of an attachment. Equal attachments are stored once.
 pub type BlobId = [u8; 32];
 
@@ -56,6 +59,14 @@ impl Content {
     #[must_use]
     pub fn value_bytes(&self) -> u64 {
         (self.payload.len() + self.metadata.as_bytes().len()) as u64
+    }
+
+    /// The bytes that quotas count for it beside the value of its topic, which is its own if it `is_winner`.
+    pub(crate) fn surplus(&self, is_winner: bool) -> u64 {
+        let of_attachment =
+            |one: &Attachment| one.length + (one.name.len() + one.content_type.len()) as u64 + ATTACHMENT_FIELD_BYTES;
+        let attached: u64 = self.attachments.iter().map(of_attachment).sum();
+        attached + if is_winner { 0 } else { self.value_bytes() }
     }
 
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {

@@ -8,8 +8,9 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use super::{Database, END, Row, Table};
-use crate::keyspace::topic::{stored_topic, topic_of_stored};
+use super::{Database, END, MALFORMED, Row, Table};
+use crate::keyspace::FormatError;
+use crate::keyspace::topic::{STORED_SEPARATOR, STORED_SUBTREE_END, stored_topic, topic_of_stored};
 use crate::planted::{Bug, planted};
 use crate::sync::{LocalKind, LocalName};
 use crate::topic::TopicName;
@@ -66,10 +67,36 @@ impl Local {
         kind.serials().contains(&self.serial)
     }
 
+    /// The bytes that quotas count for it, if it has `key`. A user who may only read cannot use up a quota.
+    pub(crate) fn surplus(&self, key: &[u8]) -> u64 {
+        match self.is(LocalKind::Reader) {
+            true => 0,
+            false => (key.len() + self.members.len()) as u64,
+        }
+    }
+
     /// A checkpoint from before a restore would make its client skip what the restored state lacks.
     pub(crate) fn is_valid_in(&self, database: &Database) -> bool {
         self.instance == database.instance || self.is(LocalKind::Shared) || planted(Bug::P46)
     }
+}
+
+/// The bounds `lower <= key < upper` of the `_local` documents of the subtrees beneath `root`, and then of its own.
+pub(crate) fn local_ranges(root: &TopicName) -> [(Bytes, Bytes); 2] {
+    let key = |end: &[u8]| Table::Local.key(&[&stored_topic(root), end]);
+    [
+        (key(&[STORED_SEPARATOR]), key(&[STORED_SUBTREE_END])),
+        // Only an empty user lies between two ends, and no id begins with a third.
+        (key(END), key(&END.repeat(3))),
+    ]
+}
+
+/// The subtree of the `_local` document with `key`.
+pub(crate) fn subtree_of_local(key: &[u8]) -> Result<TopicName, FormatError> {
+    let stored = Table::Local
+        .rest(key)
+        .and_then(|rest| rest.split(|byte| END.contains(byte)).next());
+    stored.and_then(topic_of_stored).ok_or(MALFORMED)
 }
 
 /// The key that orders the `_local` documents of a database by their last write.

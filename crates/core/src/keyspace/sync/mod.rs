@@ -32,6 +32,7 @@ pub use self::blob::{Blob, blob_key, piece_key};
 pub use self::database::{Database, Phase, Subtree};
 pub use self::document::{Document, LostEdit, change_key, content_key, position_of_key};
 pub use self::local::{Local, local_age_key};
+pub(crate) use self::local::{local_ranges, subtree_of_local};
 use super::topic::{STORED_SEPARATOR, STORED_SUBTREE_END, stored_topic, topic_of_stored};
 use super::{FormatError, KeyKind, TopicRecord};
 use crate::sync::Content;

@@ -11,11 +11,11 @@ use bytes::Bytes;
 
 use super::Subtrees;
 use super::defaults::roots_of;
-use super::surplus::documents_range;
 use crate::command::{Condition, Operation, SetQuota};
 use crate::counter;
 use crate::feature::COUNTS_DOCUMENTS;
 use crate::keyspace::quota::QuotaRow;
+use crate::keyspace::sync::Table;
 use crate::keyspace::topic::subtree_range;
 use crate::keyspace::{RecordHead, TopicRecord};
 use crate::metadata::Metadata;
@@ -48,7 +48,7 @@ impl<'a> Planned<'a> {
         }
     }
 
-    /// A change of the document at `topic` that leaves its value as it is.
+    /// A change of the surplus at `topic` that leaves its value as it is.
     pub(in crate::state) const fn surplus(topic: &'a TopicName, surplus_growth: i64) -> Self {
         Self {
             topic,
@@ -169,7 +169,7 @@ impl Subtrees {
             return Ok(());
         };
         let (mut bytes, mut topics) = (0, 0);
-        let mut uncounted = (rows.level() >= COUNTS_DOCUMENTS).then(|| documents_range(root).0);
+        let mut uncounted = (rows.level() >= COUNTS_DOCUMENTS).then(|| Table::Document.key_of(root));
         let snapshot = rows.sorted_snapshot();
         for stored in snapshot.range(&lower, Some(&upper), Direction::Ascending) {
             let (key, value) = stored?;

@@ -13,7 +13,7 @@ use crate::limits::{DOCUMENT_COST_BYTES, LOST_EDITS_MAX, REV_COST_BYTES};
 use crate::position::MessagePosition;
 use crate::state::ApplyError;
 use crate::state::rows::Rows;
-use crate::state::subtrees::{Subtrees, stored_surplus};
+use crate::state::subtrees::Subtrees;
 use crate::sync::{Content, Rev};
 use crate::topic::TopicName;
 
@@ -64,7 +64,8 @@ impl SyncState {
     ) -> Result<(), ApplyError> {
         draft.document.tree.cut();
         if subtrees.counts_surplus(rows, &draft.topic) {
-            subtrees.use_surplus(&draft.topic, surplus_growth(rows, &draft)?);
+            let key = Table::Document.key_of(&draft.topic);
+            subtrees.use_surplus(&draft.topic, &key, surplus_growth(rows, &draft)?);
         }
         self.save_contents(rows, &mut draft)?;
         let (database, document, old) = (&mut draft.database, &mut draft.document, draft.stored.as_ref());
@@ -185,28 +186,24 @@ pub(super) fn surplus_growth(rows: &mut Rows, draft: &Draft) -> Result<i64, Appl
         draft.stored.as_ref().and_then(|stored| stored.tree.live().next()),
         draft.document.tree.live().next(),
     );
-    if old == new && former_winner == winner {
-        return Ok(0);
+    let mut growth = 0;
+    for &rev in old.union(&new) {
+        // Whether the document keeps the revision, and whether that wins.
+        let before = old.contains(rev).then_some(former_winner == Some(rev));
+        let after = new.contains(rev).then_some(winner == Some(rev));
+        if before == after {
+            continue;
+        }
+        // A revision that is stored already keeps its content, even if it has arrived again.
+        let content = match before {
+            Some(_) => rows.load::<Content>(&content_key(&draft.topic, rev))?,
+            None => draft.contents.get(rev).cloned(),
+        };
+        let content = content.unwrap_or_default();
+        let surplus = |role: Option<bool>| role.map_or(0, |is_winner| content.surplus(is_winner).cast_signed());
+        growth += surplus(after) - surplus(before);
     }
-    let (mut bytes, former_surplus) = match &draft.stored {
-        Some(stored) => (stored.bytes, stored_surplus(rows, &draft.topic, stored)?),
-        None => (0, 0),
-    };
-    for rev in new.difference(&old) {
-        bytes += draft.contents.get(*rev).map_or(0, size_of_content);
-    }
-    for rev in old.difference(&new) {
-        let content = rows.load::<Content>(&content_key(&draft.topic, rev))?;
-        bytes -= content.as_ref().map_or(0, size_of_content);
-    }
-    // A revision that is stored already keeps its content, even if it has arrived again.
-    let value = match winner {
-        Some(rev) if old.contains(rev) => rows.load::<Content>(&content_key(&draft.topic, rev))?,
-        Some(rev) => draft.contents.get(rev).cloned(),
-        None => None,
-    };
-    bytes -= value.map_or(0, |content| content.value_bytes());
-    Ok(bytes.cast_signed() - former_surplus.cast_signed())
+    Ok(growth)
 }
 
 pub(super) fn open_draft(rows: &mut Rows, database: Database, topic: TopicName) -> Result<Draft, ApplyError> {

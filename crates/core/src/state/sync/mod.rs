@@ -140,7 +140,7 @@ impl SyncState {
                 self.revise_subtree(writer.rows, writer.topics, writer.subtrees, &topic, &topics, through)
             }
             (SyncChange::PutLocal { name, version, members }, Some(database)) => {
-                self.put_local(writer.rows, database, name.kind, name.key_in(&topic), version, members)
+                self.put_local(writer, database, name.kind, name.key_in(&topic), version, members)
             }
             (_, Some(database)) if !database.holds(&topic) => Ok(SyncRefusal::Skipped.into()),
             (SyncChange::PutPiece { blob, index, bytes }, _) => {

@@ -120,7 +120,7 @@ impl SyncState {
             database.phase = Phase::Dropping;
         }
         if database.phase == Phase::Dropping {
-            self.remove_locals(writer.rows, &mut database)?;
+            self.remove_locals(writer.rows, writer.subtrees, &mut database)?;
         }
         match (database.phase, &database.sweep, database.local_count) {
             (Phase::Dropping, None, 0) => self.remove_database(writer.rows, name),

@@ -1,5 +1,7 @@
 //! Invariants of every state between two entries.
 
+use std::collections::BTreeSet;
+
 use super::*;
 use crate::feature::COUNTS_DOCUMENTS;
 use crate::keyspace::DefinitionRow;
@@ -8,7 +10,8 @@ use crate::keyspace::group::{POLICY_PREFIX, Retry};
 use crate::keyspace::name::NameList;
 use crate::keyspace::quota::QuotaRow;
 use crate::keyspace::security::SecurityRow;
-use crate::keyspace::sync::Table;
+use crate::keyspace::sync::{Local, Row, Table, subtree_of_local};
+use crate::topic::TopicName;
 
 /// All rows except those of origins and meta, with the indexes as they would be stored.
 pub(in crate::state) fn rows(state: &mut State) -> Vec<(Bytes, Bytes)> {
@@ -61,7 +64,7 @@ fn tombstone_ages(state: &mut State) -> Vec<(MessagePosition, Bytes)> {
 /// Each quota has counted exactly the values and documents before the first that it has not.
 fn verify_quotas(snapshot: &StateSnapshot) {
     for (root, row) in snapshot.definitions().quotas.iter() {
-        let (lower, upper) = crate::keyspace::topic::subtree_range(&crate::topic::TopicName::parse(root).unwrap());
+        let (lower, upper) = crate::keyspace::topic::subtree_range(&TopicName::parse(root).unwrap());
         let upper = row.uncounted.as_ref().map_or(&upper, |next| next.min(&upper));
         let sizes = Vec::from_iter(
             snapshot
@@ -84,29 +87,34 @@ fn verify_quotas(snapshot: &StateSnapshot) {
     }
 }
 
-/// The bytes that the counted documents beneath `root` store beside their values.
+/// The bytes that the counted documents and `_local` documents beneath `root` store beside their values.
 fn counted_surplus(snapshot: &StateSnapshot, root: &str, row: &QuotaRow) -> u64 {
     if snapshot.feature_level < COUNTS_DOCUMENTS {
         return 0;
     }
-    let ((lower, upper), mut bytes) = (Table::Document.range(), 0);
-    for stored in snapshot.store().range(&lower, Some(&upper), Direction::Ascending) {
-        let key = stored.unwrap().0;
+    let rows_of = |table: Table| {
+        let (lower, upper) = table.range();
+        Vec::from_iter(
+            snapshot
+                .store()
+                .range(&lower, Some(&upper), Direction::Ascending)
+                .map(Result::unwrap),
+        )
+    };
+    let is_counted =
+        |key: &[u8], topic: &TopicName| row.has_counted(key) && format!("{topic}/").starts_with(&format!("{root}/"));
+    let mut bytes = 0;
+    for (key, _) in rows_of(Table::Document) {
         let topic = Table::Document.topic_of(&key).unwrap();
-        if !row.has_counted(&key) || !format!("{topic}/").starts_with(&format!("{root}/")) {
-            continue;
-        }
         let document = snapshot.document(&topic).unwrap().unwrap();
-        for rev in std::collections::BTreeSet::from_iter(document.kept()) {
-            let content = snapshot.content(&topic, rev).unwrap();
-            bytes += content
-                .attachments
-                .iter()
-                .map(|attachment| attachment.length)
-                .sum::<u64>();
-            if document.tree.live().next() != Some(rev) {
-                bytes += content.value_bytes();
-            }
+        for rev in BTreeSet::from_iter(document.kept().filter(|_| is_counted(&key, &topic))) {
+            let is_winner = document.tree.live().next() == Some(rev);
+            bytes += snapshot.content(&topic, rev).unwrap().surplus(is_winner);
+        }
+    }
+    for (key, value) in rows_of(Table::Local) {
+        if is_counted(&key, &subtree_of_local(&key).unwrap()) {
+            bytes += Local::from_row(&value).unwrap().surplus(&key);
         }
     }
     bytes

@@ -145,3 +145,33 @@ fn losing_revisions_and_the_members_of_deletions_count() {
     }
     assert_eq!(used_bytes(&shared), 0);
 }
+
+#[test]
+fn the_names_and_types_of_attachments_count() {
+    let shared = with_database("100K");
+    let empty = json!({ "content_type": "t".repeat(300), "data": "" });
+    let attachments = Value::from_iter((0..100).map(|number| (format!("{number:0300}"), empty.clone())));
+    let deletion = json!({ "_deleted": true, "_attachments": attachments });
+    let statuses = ["a", "b"].map(|id| shared.ask(B, "PUT", &format!("/couch/b/{id}"), &deletion).status);
+    assert_eq!(statuses, [200, 507]);
+}
+
+#[test]
+fn local_documents_count_but_a_full_quota_admits_checkpoints() {
+    let shared = with_database("100K");
+    let put = |path: &str, bytes: usize| {
+        let document = json!({ "text": "x".repeat(bytes) });
+        shared.ask(B, "PUT", &format!("/couch/{path}"), &document).status
+    };
+    let statuses = ["b/_local/1", "b%2Fsite/_local/2", "b/_local/3"].map(|path| put(path, 40 << 10));
+    assert_eq!(statuses, [201, 201, 507]);
+    let used = used_bytes(&shared);
+    shared.command("quota delete b");
+    shared.command("quota set b --bytes 70K");
+    assert_eq!((used >> 10, used_bytes(&shared)), (80, used));
+
+    let admitted = (0..100).take_while(|number| put(&format!("b/_local/c{number}"), 2_000) == 201);
+    assert_eq!(admitted.count(), 31, "up to twice the quota");
+    shared.command("sync delete b");
+    assert_eq!(used_bytes(&shared), 0);
+}
