@@ -136,6 +136,11 @@ impl Client {
         }
     }
 
+    /// Whether it sends a login, a token or a certificate.
+    pub(crate) fn has_credentials(&self) -> bool {
+        !self.authorizations.is_empty() || self.agent.config().tls_config().client_cert().is_some()
+    }
+
     /// The same nodes, with another login.
     pub(crate) fn logged_in(&self, user: &str, password: &str) -> Self {
         Self {

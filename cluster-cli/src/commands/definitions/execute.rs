@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use banyan_api::compare::SecretState;
 use banyan_api::problem::{Problem, ProblemKind};
-use banyan_api::security::{LOST_JOIN, Me, SecurityStatus};
+use banyan_api::security::{Me, SecurityStatus};
 use clap::Args;
 use serde_json::Value;
 use ureq::http::Method;
@@ -190,6 +190,11 @@ impl Run<'_> {
         };
         if !caller.cluster_has_administrator {
             first_administrator::put_first(&mut steps, |user| self.is_administrator(user));
+            if !self.session.has_credentials() {
+                refuse(
+                    first_administrator::lockout(&steps, self.wanted, |user| self.is_administrator(user)).as_slice(),
+                )?;
+            }
         }
         let lockout = |step: &Step<'_>| caller.lockout(step, |user| self.is_administrator(user));
         let renews_secret = |step: &Step<'_>| {
@@ -395,7 +400,7 @@ impl Run<'_> {
         // The other warnings of an answer may be about a state in the middle of the run.
         let is_news = |text: &&str| {
             self.warnings.as_ref().is_none_or(|known| {
-                let is_about_change = matches!(id.kind, Kind::Issuers | Kind::Policies) || text.starts_with(LOST_JOIN);
+                let is_about_change = matches!(id.kind, Kind::Issuers | Kind::Policies);
                 is_about_change && !known.iter().any(|it| it.is(id, text))
             })
         };

@@ -48,6 +48,11 @@ impl<'a> Session<'a> {
         self
     }
 
+    /// Whether the command line has given it a login, a token or a certificate.
+    pub(super) fn has_credentials(&self) -> bool {
+        self.given.has_credentials()
+    }
+
     /// Sends `call`, which is safe to repeat. The inner error is the refusal of a node.
     pub(super) fn send(&self, call: &Call<'_>) -> Result<Result<Value, Problem>, CliError> {
         let logged_in = self.logged_in.get();

@@ -17,9 +17,6 @@ pub use self::tenant::{COUNTED_VALUES_MAX, Tenant, TenantRemoval};
 /// Maximum number of users, roles or tokens per page, and the default.
 pub const LIMIT_MAX: usize = 1_000;
 
-/// The beginning of the warning that a role was written without the `allow join` that it had.
-pub const LOST_JOIN: &str = "The role has lost the right to join groups.";
-
 /// Body of `PUT /v1/security`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]

@@ -558,6 +558,15 @@ impl Directory {
         self
     }
 
+    /// A directory in which the existing user `name` has the roles and attributes of `wanted`, for the same purpose.
+    #[must_use]
+    pub fn with_roles_of(mut self, name: &str, wanted: &User) -> Self {
+        if let Some(user) = self.users.get_mut(name).map(Arc::make_mut) {
+            (user.roles, user.attributes) = (wanted.roles.clone(), wanted.attributes.clone());
+        }
+        self
+    }
+
     /// Reads the rules as a cluster at `level` does.
     pub(crate) fn set_level(&mut self, level: FeatureLevel) {
         self.has_former_rules = level < HAS_EXPLICIT_RULES;

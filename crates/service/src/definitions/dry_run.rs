@@ -1,20 +1,25 @@
 //! A dry run of changes of definitions, on a [`Trial`] of the state.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use banyan_api::check::DefinitionWarning;
+use banyan_api::definition::Kind;
 use banyan_core::command::{Operation, SecurityChange};
 use banyan_core::limits::SECURITY_USERS_MAX;
+use banyan_core::security::Directory;
 use banyan_core::state::{ApplyError, OpenError, Outcome, StateSnapshot, Trial};
 use banyan_runtime::blocking;
 
-use super::warnings;
+use super::{joins, warnings};
 use crate::clients::sessions::Inspector;
 
 /// A copy of the definitions, with the changes so far.
 pub struct DryRun<'a> {
     inspector: &'a Inspector,
     trial: Trial,
+    /// The users and roles before the changes.
+    former: Arc<Directory>,
     /// The users that a change has set.
     users: BTreeSet<String>,
 }
@@ -48,6 +53,7 @@ impl<'a> DryRun<'a> {
         Ok(Self {
             inspector,
             trial: trial.await?,
+            former: Arc::clone(state.directory()),
             users: BTreeSet::new(),
         })
     }
@@ -90,8 +96,17 @@ impl<'a> DryRun<'a> {
     /// Ends the run, and returns the warnings about its definitions. Of users, only those that a change has set have any.
     pub async fn finish(mut self) -> Vec<DefinitionWarning> {
         let state = self.state();
-        let users = self.users;
-        let judge = move |state: &StateSnapshot| warnings::of_all(state, &users);
+        let (users, former) = (self.users, self.former);
+        let judge = move |state: &StateSnapshot| {
+            let lost_joins = state.directory().roles().iter().filter_map(|(name, role)| {
+                Some(DefinitionWarning {
+                    text: joins::warning(&former.role(name)?.rules, &role.rules)?,
+                    kind: Kind::Roles.table().to_owned(),
+                    name: name.to_string(),
+                })
+            });
+            lost_joins.chain(warnings::of_all(state, &users)).collect()
+        };
         self.inspector.run(&state, judge).await
     }
 }

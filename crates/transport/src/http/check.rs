@@ -177,7 +177,9 @@ async fn plan(
             let settings = JsonBody::of(http, body).read().await?;
             of_security(issuers::plan(&name, settings, state.directory())?)
         }
-        Kind::Users => of_security(user_request::plan(target, JsonBody::of(http, body), state.directory()).await?),
+        Kind::Users => {
+            of_security(user_request::plan(http, target, JsonBody::of(http, body), state.directory()).await?)
+        }
         Kind::Security => of_security(security::plan_mode(JsonBody::of(http, body)).await?),
     })
 }

@@ -161,3 +161,23 @@ fn the_refusal_names_the_command_that_works() {
         "{refused:?}"
     );
 }
+
+#[test]
+fn apply_creates_none_that_it_could_not_log_in_as() {
+    let node = Node::start();
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("definitions.toml");
+    std::fs::write(folder.path().join("hash"), MOSQUITTO_HASH).unwrap();
+    let text =
+        "[roles.reader]\nrules = ['allow read a']\n[users.admin]\nroles = ['admin']\npassword_hash = { file = 'hash' }";
+    std::fs::write(&file, text).unwrap();
+    let apply = ["apply", file.to_str().unwrap(), "--yes"];
+    let refused = Shell::of(&node).run(&apply, "");
+    assert!(
+        refused.code == 2 && refused.stderr.contains("add `--login admin`"),
+        "{refused:?}"
+    );
+    assert_eq!(get(&node, By::Nobody, "/v1/security").ok().json()["mode"], "open");
+    let ran = Shell::of(&node).run(&[&apply[..], &["--login", "admin"]].concat(), PASSWORD);
+    assert_eq!(ran.code, 0, "{ran:?}");
+}

@@ -1,11 +1,12 @@
 //! Joining a group needs a rule of its own, and no change of a role takes that from a worker by accident.
 
 use banyan_mqtt::reason::ReasonCode;
-use banyan_testing::client::{Client, SubscribeOptions};
+use banyan_testing::client::{ANSWER_TIMEOUT, Client, SubscribeOptions};
+use banyan_testing::wait::until;
 use serde_json::{Value, json};
 
 use super::program::Shell;
-use super::{ADMIN, Answer, By, Node, PASSWORD, add_token, add_user, login, put, secured};
+use super::{ADMIN, Answer, By, Node, PASSWORD, add_token, add_user, get, login, put, secured};
 
 const JOBS: &str = "$share/workers/jobs/ann/#";
 
@@ -108,10 +109,57 @@ fn a_role_without_members_loses_the_right_with_a_warning() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("roles.toml");
     std::fs::write(&file, "[roles.ann]\nrules = ['allow read jobs/#']").unwrap();
-    let ran = Shell::of(&node).run(&["--login", "admin", "apply", file.to_str().unwrap()], PASSWORD);
+    for (option, code) in [("--dry-run", 1), ("--yes", 0)] {
+        let ran = Shell::of(&node).run(&["--login", "admin", "apply", file.to_str().unwrap(), option], PASSWORD);
+        let warning_count = ran.stderr.matches("add `allow join jobs/#`").count();
+        assert_eq!((ran.code, warning_count), (code, 1), "{ran:?}");
+    }
+    assert!(!is_granted(&node, By::User("ann"), JOBS));
+}
+
+#[test]
+fn a_group_that_waits_for_its_workers_counts_like_a_member() {
+    let node = secured();
+    add_user(&node, "ann", &["allow read,join jobs/%u/#"]);
+    add_user(&node, "bob", &["allow read,join news/#"]);
+    put(
+        &node,
+        ADMIN,
+        "/v1/groups/workers/policy",
+        &json!({ "max_deliveries": 3 }),
+    )
+    .ok();
+    drop(worker(&node, By::User("ann")));
+    until("a group without members", ANSWER_TIMEOUT, || {
+        (get(&node, ADMIN, "/v1/sessions/worker").status == 404).then_some(())
+    });
+    let (_, detail) = set_rules(&node, "ann", &["allow read jobs/%u/#"]).problem(409);
+    assert!(detail.contains("Add the rule `allow join jobs/%u/#`"), "{detail}");
+    set_rules(&node, "bob", &["allow read news/#"]).ok();
+    set_rules(&node, "ann", &["allow read jobs/%u/#", "deny join #"]).ok();
+}
+
+#[test]
+fn a_member_keeps_the_right_when_its_roles_change() {
+    let node = secured();
+    add_user(&node, "ann", &["allow read,join jobs/%u/#"]);
+    set_rules(&node, "reader", &["allow read jobs/#"]).ok();
+    set_rules(&node, "idler", &["deny join #"]).ok();
+    let _worker = worker(&node, By::User("ann"));
+    let set_roles = |roles: &[&str]| put(&node, ADMIN, "/v1/security/users/ann", &json!({ "roles": roles }));
+    let (_, detail) = set_roles(&["reader"]).problem(409);
+    assert!(detail.contains("a role with `allow join jobs/%u/#`"), "{detail}");
+
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("users.toml");
+    std::fs::write(&file, "[users.ann]\nroles = ['reader']").unwrap();
+    let ran = Shell::of(&node).run(
+        &["--login", "admin", "apply", file.to_str().unwrap(), "--dry-run"],
+        PASSWORD,
+    );
     assert!(
-        ran.code == 0 && ran.stderr.contains("add `allow join jobs/#`"),
+        ran.code == 2 && ran.stderr.contains("is a member of the group workers"),
         "{ran:?}"
     );
-    assert!(!is_granted(&node, By::User("ann"), JOBS));
+    set_roles(&["reader", "idler"]).ok();
 }

@@ -247,7 +247,7 @@ pub(crate) fn enforce(node: &Endpoint) {
 }
 
 #[track_caller]
-fn add_administrator(node: &Endpoint) {
+pub(crate) fn add_administrator(node: &Endpoint) {
     let admin = json!({ "roles": ["admin"], "password": PASSWORD });
     put(node, By::Nobody, "/v1/security/users/admin", &admin).ok();
 }

@@ -26,6 +26,7 @@ use banyan_core::limits::{RULES_PER_ROLE_MAX, RULES_PER_TOKEN_MAX};
 use banyan_core::security::warnings::of_rules;
 use banyan_core::security::{Directory, Mode, Rule, is_name};
 use banyan_core::state::{Outcome, SecurityRefusal};
+use banyan_service::definitions::joins;
 use imbl::OrdMap;
 use serde::Serialize;
 use tokio::time::Instant;
@@ -164,6 +165,16 @@ async fn apply_if(caller: &Caller, condition: Condition, change: SecurityChange)
         Outcome::NotFound => Err(not_found()),
         Outcome::ConditionFailed { current } => Err(Failure::condition_failed(noun, current)),
         other => Err(Failure::of_outcome(&other)),
+    }
+}
+
+/// Refuses a `change` of `directory` that would stop the workers of a group by accident.
+async fn refuse_lost_join(caller: &Caller, directory: &Directory, change: &SecurityChange) -> Result<(), Failure> {
+    // The state of a dry run has no sessions.
+    let (sessions, inspector) = (caller.service.reader().local(), caller.service.inspector());
+    match joins::refusal(inspector, &sessions, directory, change).await {
+        Some(detail) => Err(Failure::new(ProblemKind::UnsafeChange, detail)),
+        None => Ok(()),
     }
 }
 

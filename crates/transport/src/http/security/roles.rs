@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use axum::http::HeaderMap;
 use banyan_api::definition::Kind;
-use banyan_api::problem::ProblemKind;
 use banyan_api::security as api;
 use banyan_core::command::SecurityChange;
 use banyan_core::security::warnings::Accounts;
@@ -12,7 +11,7 @@ use banyan_core::security::{Directory, Limits, Role};
 use banyan_runtime::blocking;
 use banyan_service::definitions::joins;
 
-use super::{ACCOUNT_NAME, answer, apply, change, list_of, one_of, rules};
+use super::{ACCOUNT_NAME, answer, apply, change, list_of, one_of, refuse_lost_join, rules};
 use crate::http::access::Caller;
 use crate::http::extract::json::JsonBody;
 use crate::http::extract::target::RequestTarget;
@@ -70,11 +69,6 @@ pub(in crate::http) async fn plan(
     let name = Arc::<str>::from(target.name(&ACCOUNT_NAME)?);
     let settings = body.read().await?;
     let rules = rules(&settings.rules)?;
-    // The state of a dry run has no sessions.
-    let (sessions, inspector) = (caller.service.reader().local(), caller.service.inspector());
-    if let Some(detail) = joins::refusal(inspector, &sessions, directory, &name, &rules).await {
-        return Err(Failure::new(ProblemKind::UnsafeChange, detail));
-    }
     let limits = settings.limits.map(|limits| Limits {
         sessions: limits.sessions,
         writes_per_s: limits.writes_per_s,
@@ -84,7 +78,8 @@ pub(in crate::http) async fn plan(
         connects_per_s: limits.connects_per_s,
         subscribes_per_s: limits.subscribes_per_s,
     });
-    Ok(SecurityChange::PutRole { name, rules, limits })
+    let change = SecurityChange::PutRole { name, rules, limits };
+    refuse_lost_join(caller, directory, &change).await.map(|()| change)
 }
 
 pub(in crate::http) async fn delete(caller: Caller, target: RequestTarget, headers: HeaderMap) -> Answer {

@@ -9,7 +9,8 @@ use banyan_core::security::{Directory, User, is_name, is_user_name};
 use banyan_security::{NewPassword, TokenText, is_jwt, is_reserved_name, is_usable_hash};
 
 use super::users::bounds;
-use super::{invalid, tenant_named};
+use super::{invalid, refuse_lost_join, tenant_named};
+use crate::http::access::Caller;
 use crate::http::extract::json::JsonBody;
 use crate::http::extract::target::{NameRule, RequestTarget};
 use crate::http::respond::problem::Failure;
@@ -34,6 +35,7 @@ pub(super) struct UserRequest {
 
 /// The change that a `PUT` requests in `directory`, with a mark in place of the hash of a new password.
 pub(in crate::http) async fn plan(
+    caller: &Caller,
     target: &RequestTarget,
     body: JsonBody<api::UserSettings>,
     directory: &Directory,
@@ -44,7 +46,8 @@ pub(in crate::http) async fn plan(
         NewPassword::Imported(hash) => hash,
     });
     let former = directory.user(&request.name);
-    Ok(request.into_change(former.map(AsRef::as_ref), hash))
+    let change = request.into_change(former.map(AsRef::as_ref), hash);
+    refuse_lost_join(caller, directory, &change).await.map(|()| change)
 }
 
 impl UserRequest {

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use axum::http::HeaderMap;
 use banyan_api::security as api;
-use banyan_core::command::{Kick, Operation, SecurityChange};
+use banyan_core::command::{Condition, Kick, Operation, SecurityChange};
 use banyan_core::security::warnings::Accounts;
-use banyan_core::security::{Bounds, Credential, Directory, User, is_imported_hash};
+use banyan_core::security::{Bounds, Credential, Directory, Mode, User, is_imported_hash};
 use banyan_runtime::net::network::Network;
 use banyan_runtime::tasks;
 use banyan_security::Access;
@@ -14,7 +14,7 @@ use banyan_service::Service;
 
 use super::passwords::PasswordChange;
 use super::user_request::{USER_NAME, UserRequest};
-use super::{change, invalid, one_of, page};
+use super::{apply_if, change, invalid, one_of, page, refuse_lost_join};
 use crate::http::access::Caller;
 use crate::http::extract::json::JsonBody;
 use crate::http::extract::target::RequestTarget;
@@ -54,7 +54,23 @@ pub(in crate::http) async fn put(
         None => None,
     };
     let put = request.into_change(password_change.former(), hash);
-    password_change.finish(&headers, put).await
+    let directory = caller.service.authenticator().rules().directory();
+    refuse_lost_join(&caller, &directory, &put).await?;
+    let answer = password_change.finish(&headers, put).await?;
+    if directory.administrators().is_empty() {
+        enforce_below_level(&caller).await?;
+    }
+    Ok(answer)
+}
+
+/// Lets a first administrator make the rules apply while the feature level is too low for its own entry to do that.
+async fn enforce_below_level(caller: &Caller) -> Result<(), Failure> {
+    let directory = caller.service.authenticator().rules().directory();
+    if directory.is_mode_provisional() && !directory.administrators().is_empty() {
+        let node = Caller::internal(caller, "first-administrator");
+        apply_if(&node, Condition::None, SecurityChange::SetMode(Mode::Enforce)).await?;
+    }
+    Ok(())
 }
 
 /// Deletes a user, its tokens and its sessions.
