@@ -4,10 +4,12 @@
 //! written a setting, so the refusal depends only on the change.
 
 use banyan_core::keyspace::job::marks::with_full_verification;
+use banyan_core::security::{FilterPattern, Rule, with_doubled_marks};
+use serde_json::Value;
 
 use super::file::Wanted;
 use super::kind::Kind;
-use super::plan::Step;
+use super::plan::{Step, texts};
 
 /// The mistakes of `step`, each with the line to write.
 pub(super) fn mistakes(step: &Step<'_>, wanted: &Wanted) -> Vec<String> {
@@ -41,13 +43,33 @@ pub(super) fn mistakes(step: &Step<'_>, wanted: &Wanted) -> Vec<String> {
                 );
             }
         }
+        Kind::Roles => {
+            let former = filters_of(before);
+            for filter in filters_of(after).iter().filter(|filter| !former.contains(filter)) {
+                if let Some(doubled) = with_doubled_marks(filter).filter(|doubled| former.contains(doubled)) {
+                    let advice = format!(
+                        "the backslash in `{filter}` is no part of its level: write `{doubled}`, or leave it out"
+                    );
+                    refuse("rules", &advice);
+                }
+            }
+        }
         _ => {}
     }
     found
 }
 
+/// The filters in the rules of a role.
+fn filters_of(role: &Value) -> Vec<FilterPattern> {
+    let filter = |text: &str| match text.parse() {
+        Ok(Rule::Topics { filter, .. }) => Some(filter),
+        _ => None,
+    };
+    texts(&role["rules"]).filter_map(filter).collect()
+}
+
 /// The advice for the key `meaning` with `value` in a definition of version 0.6. `instead` equals the meaning 0.4.
-pub(super) fn without_meaning(value: &serde_json::Value, instead: &str) -> String {
+pub(super) fn without_meaning(value: &Value, instead: &str) -> String {
     match value.as_str() {
         Some("0.4") => format!("remove this key, and {instead}"),
         _ => "remove this key; the definition does the same without it".to_owned(),

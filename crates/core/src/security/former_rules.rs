@@ -44,8 +44,9 @@ pub(crate) fn lower(rules: &mut Vec<Rule>) {
     });
 }
 
-/// `None` if no level begins with [`LITERAL`], or if the filter would become too long.
-fn with_doubled_marks(filter: &FilterPattern) -> Option<FilterPattern> {
+/// `filter` as the raise writes it. `None` if no level begins with [`LITERAL`], or if the filter would become too long.
+#[must_use]
+pub fn with_doubled_marks(filter: &FilterPattern) -> Option<FilterPattern> {
     if !filter.has_literals() {
         return None;
     }

@@ -50,6 +50,7 @@ pub use account::{
 pub use changes::{AccountHash, RightsChanges};
 pub use credential::{ANONYMOUS, Claims, Credential, NAME_BYTES_MAX, USER_NAME_BYTES_MAX, is_name, is_user_name};
 pub use directory::{ADMIN, Directory, EVERYONE};
+pub use former_rules::with_doubled_marks;
 pub use limits::Limits;
 pub use login_routing::LoginRouting;
 pub use overlap::{are_covered, is_covered, meet};

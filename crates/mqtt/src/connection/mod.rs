@@ -94,7 +94,7 @@ use self::inflight::Inflight;
 use self::order::NextPacket;
 use self::pace::PublishPace;
 use self::pending::Subscriptions;
-pub use self::publish::HISTORY_TOPIC;
+pub use self::publish::{HISTORY_TOPIC, is_request};
 pub use self::refused::{FilterLimit, RefusedFilters, RefusedMessages};
 pub use self::settings::ConnectionSettings;
 pub use self::subscribe::{NewSubscription, Subscription, SubscriptionOptions};

@@ -20,7 +20,9 @@ const TRANSACTION_TOPIC: &str = "$db/txn";
 /// The topic to which they publish requests for earlier values.
 pub const HISTORY_TOPIC: &str = "$db/history";
 
-fn is_request(topic: &TopicName) -> bool {
+/// Whether an event of `topic` is a request to the node.
+#[must_use]
+pub fn is_request(topic: &TopicName) -> bool {
     topic.as_bytes() == TRANSACTION_TOPIC || topic.as_bytes() == HISTORY_TOPIC
 }
 

@@ -4,6 +4,7 @@ use std::num::NonZeroU64;
 
 use banyan_core::command::{Operation, Quota, SecurityChange, SetQuota};
 use banyan_core::feature::FeatureLevel;
+use banyan_core::security::Mode;
 use banyan_core::topic::TopicName;
 use banyan_security::Access;
 use banyan_testing::client::ANSWER_TIMEOUT;
@@ -12,13 +13,16 @@ use serde_json::json;
 
 use crate::in_process::Node;
 use crate::security::program::Shell;
-use crate::security::{ADMIN, By, PASSWORD, add_token, add_user, delete, get, login, put, set_role};
+use crate::security::{
+    ADMIN, By, PASSWORD, add_administrator, add_token, add_user, delete, get, login, put, secured, set_role,
+};
 
 /// An open cluster with an administrator, as only the previous level permits.
 fn open_with_administrator() -> Node {
     let node = Node::start_with(|settings| settings.feature_level_max = FeatureLevel::FLOOR);
-    let admin = json!({ "roles": ["admin"], "password": PASSWORD });
-    put(&node, By::Nobody, "/v1/security/users/admin", &admin).ok();
+    add_administrator(&node);
+    assert_eq!(get(&node, ADMIN, "/v1/security").ok().json()["mode"], "enforce");
+    store(&node, SecurityChange::SetMode(Mode::Open));
     node
 }
 
@@ -164,4 +168,14 @@ fn stored_rules_that_match_nothing_raise_an_alarm_until_they_are_corrected() {
     );
     set_role(&node, "plant", &["deny put plant/+/limits"]);
     await_alarm(&node, ADMIN, "misspelled", None);
+}
+
+#[test]
+fn a_file_cannot_take_the_backslash_from_a_level() {
+    let node = secured();
+    // As the raise has written it.
+    set_role(&node, "guest", &[r"deny put win/\\share/#"]);
+    let (code, complaint) = apply(&node, "[roles.guest]\nrules = ['deny put win/\\share/#']");
+    assert!(code == 2 && complaint.contains(r"write `win/\\share/#`"), "{complaint}");
+    assert_eq!(apply(&node, "[roles.guest]\nrules = ['deny put win/\\\\share/#']").0, 0);
 }

@@ -250,3 +250,19 @@ fn checks_name_the_deciding_rule() {
     let unknown = check(json!({ "user": "app", "action": "read", "topic": "elsewhere" }));
     assert_eq!(unknown, json!({ "allowed": false, "rule": null }));
 }
+
+#[test]
+fn no_rule_seems_to_govern_requests_and_replies() {
+    let node = secured();
+    for rule in ["deny event $db/txn", "deny event $db/reply/#", "deny write $db/#"] {
+        let (_, detail) = put(&node, ADMIN, "/v1/security/roles/r", &json!({ "rules": [rule] })).problem(400);
+        assert!(detail.contains("denies nothing"), "{detail}");
+    }
+    add_user(&node, "ann", &[]);
+    let is_allowed = |user: Option<&str>, topic: &str| {
+        let body = json!({ "user": user, "action": "event", "topic": topic });
+        ask(&node, ADMIN, "POST", "/v1/security/check", &[], &body).ok().json()["allowed"] == true
+    };
+    assert!(is_allowed(Some("ann"), "$db/txn") && is_allowed(Some("ann"), "$db/reply/a/b"));
+    assert!(!is_allowed(None, "$db/reply/a/b"));
+}

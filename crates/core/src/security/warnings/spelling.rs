@@ -133,6 +133,13 @@ fn of_rule(rule: &Rule) -> Option<Misspelling> {
     }
     let written = filter.to_string();
     let levels = Vec::from_iter(written.split('/'));
+    if rule.is_denial() && levels[0] == "$db" {
+        return Some(Misspelling::certain(
+            "denies nothing: a request beneath `$db` needs the rights to the topics in it, and a reply reaches only its caller. Remove \
+             the rule."
+                .to_owned(),
+        ));
+    }
     let mask = |(at, level): (usize, &&str)| match level.starts_with(LITERAL) {
         true => format!("{MASK}{at}"),
         false => (*level).to_owned(),

@@ -8,7 +8,8 @@ use banyan_core::keep::KeepRules;
 use banyan_core::security::{
     Action, COMMON_NAME, Claims, ClusterRight, Credential, Directory, Rights, Rule, Subject, deciding_rule,
 };
-use banyan_core::topic::TopicName;
+use banyan_core::topic::{TopicName, is_reply};
+use banyan_mqtt::connection::is_request;
 
 use super::me::rules_by_role;
 use super::{invalid, not_found};
@@ -97,9 +98,11 @@ pub(in crate::http) async fn post(caller: Caller, body: JsonBody<Check>) -> Answ
         .as_ref()
         .zip(caller.service.keeps().rules())
         .and_then(|(rights, keeps)| keeping(rights, &keeps, &subject, action, &topic));
+    let needs_no_rule = action == Action::Event && (is_request(&topic) || is_reply(topic.as_str()) && user.is_some());
+    let note = note.or(needs_no_rule.then_some("requests to the node and replies need no rule of their own"));
     let notes = Vec::from_iter(note.map(str::to_owned).into_iter().chain(keeping));
     let checked = Checked {
-        allowed: rights.is_some_and(|rights| rights.permit(action, &topic)),
+        allowed: rights.is_some_and(|rights| needs_no_rule || rights.permit(action, &topic)),
         role: role.map(|(name, _)| name.to_string()),
         rule: rule.map(ToString::to_string),
         token_rule: token_rule.map(ToString::to_string),
