@@ -20,7 +20,7 @@ const ATTRIBUTE_PREFIX: &str = "attributes.";
 const SECRET_WORDS: &str = "passw passphrase pwd psk kennwort secret token hash credential apikey privatekey";
 /// The words of other systems for whether a user may log in.
 const STATUS_WORDS: &str = "enabled disabled active inactive activated deactivated locked blocked suspended banned revoked \
-                            deleted aktiv inaktiv gesperrt";
+                            deleted expired canlogin aktiv inaktiv gesperrt";
 /// Their words for other settings.
 const SYNONYMS: [(&str, &str); 4] = [
     ("cert", "certificate"),
@@ -70,9 +70,10 @@ pub(super) fn doubt(name: &str, cells: &[&str]) -> Option<String> {
         ));
     }
     let is_status = |cell: &&str| STATUS_WORDS.split_whitespace().any(|word| is_same(word, cell));
+    let are_flags = cells.iter().all(|cell| matches!(*cell, "0" | "1" | "true" | "false"));
     let mut stems = stems(&letters).into_iter();
     let setting = stems.find_map(|stem| match stem {
-        "status" | "state" => cells.iter().any(is_status).then_some("disabled"),
+        "status" | "state" => (are_flags || cells.iter().any(is_status)).then_some("disabled"),
         _ => resembled(stem),
     });
     let advice = match setting {

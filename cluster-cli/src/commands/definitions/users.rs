@@ -96,6 +96,22 @@ fn user_in(row: &TextRow, name_column: &str) -> Id {
     Id::new(Kind::Users, name.map_or("", |(_, name)| name))
 }
 
+/// Why `row` is probably no user, but something that a spreadsheet or a database has added.
+fn doubt_about_row(row: &TextRow, name_column: &str, is_last: bool) -> Option<String> {
+    let name = user_in(row, name_column).name;
+    let is_rule = !name.is_empty() && name.chars().all(|character| "-+=| ".contains(character));
+    let is_remark = name.starts_with('#') || name.starts_with('(') && name.ends_with(')');
+    if is_total(row, name_column, is_last) {
+        Some("the row is labelled as a total".to_owned())
+    } else if row.cells.iter().all(|(column, cell)| is_same(column, cell)) {
+        Some("the row repeats the header".to_owned())
+    } else if is_rule || is_remark || matches!(&*name, "NULL" | "\\N" | "N/A") {
+        Some(format!("`{name}` is no name, so the row is no user"))
+    } else {
+        None
+    }
+}
+
 /// Whether `row` has the sums of a spreadsheet. Above the last row, it must have nothing but its label and numbers.
 fn is_total(row: &TextRow, name_column: &str, is_last: bool) -> bool {
     let is_label = |cell: &str| cell.split([' ', ':']).any(is_total_label);
@@ -203,9 +219,9 @@ impl Import {
             .filter(|(name, _)| self.column(name) == Column::Other(name));
         let mut doubts = Vec::from_iter(unnamed.filter_map(|(name, cells)| columns::doubt(name, cells)));
         for (at, row) in rows.iter().enumerate() {
-            if is_total(row, name_column, at + 1 == rows.len()) {
+            if let Some(doubt) = doubt_about_row(row, name_column, at + 1 == rows.len()) {
                 doubts.push(format!(
-                    "{}, row {}: the row is labelled as a total: remove it. If it is a user, create that with `banyanctl user set`",
+                    "{}, row {}: {doubt}: remove it. If it is a user, create that with `banyanctl user set`",
                     name_of(&self.table),
                     row.number
                 ));

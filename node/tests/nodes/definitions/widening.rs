@@ -91,14 +91,14 @@ fn a_repeated_import_from_mosquitto_names_what_it_would_undo() {
     site.run("user password ann --generate", 0);
     site.run("user set ann --disable", 0);
     let warnings = import("");
-    assert_contains(&warnings, "replaced in the cluster; --yes sets them again (ann)");
+    assert_contains(&warnings, "replaced in the cluster (ann)");
     assert_contains(
         &warnings,
         "widens access: admits logins that are refused at present (users.ann)",
     );
     assert!(!site.admits("ann", "secret"));
-    assert_contains(&import("--yes"), "widens access: sets a replaced password again (ann)");
-    assert!(site.admits("ann", "secret"));
+    assert_contains(&import("--yes"), "replaced in the cluster (ann)");
+    assert!(!site.admits("ann", "secret"));
 }
 
 #[test]

@@ -17,13 +17,7 @@ use crate::error::CliError;
 use crate::output::{Output, counted};
 use crate::progress::ProgressLine;
 
-/// `sets_replaced`: also set the passwords that the cluster has replaced since an earlier import.
-pub(super) fn apply(
-    plan: &Plan,
-    sets_replaced: bool,
-    client: &Client,
-    output: &mut Output<'_>,
-) -> Result<(), CliError> {
+pub(super) fn apply(plan: &Plan, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
     let before = Accounts::read(client)?;
     let roles = fetch_all::<Role>(client, "roles", ("", None))?.items;
     for (name, rules) in &plan.roles {
@@ -41,7 +35,7 @@ pub(super) fn apply(
         }
     }
     let mut notes = Differences::default();
-    let imported = put_users(plan, sets_replaced, client, &mut notes)?;
+    let imported = put_users(plan, client, &mut notes)?;
     for (text, definition) in before.widenings(&Accounts::read(client)?) {
         notes.add("widens access", text, Some(&definition));
     }
@@ -86,7 +80,7 @@ fn put_links(plan: &Plan, client: &Client, notes: &mut Differences) -> usize {
 }
 
 /// Returns the number of users that were written.
-fn put_users(plan: &Plan, sets_replaced: bool, client: &Client, notes: &mut Differences) -> Result<usize, CliError> {
+fn put_users(plan: &Plan, client: &Client, notes: &mut Differences) -> Result<usize, CliError> {
     let users = fetch_all::<User>(client, "users", ("", None))?.items;
     let mut existing: BTreeMap<_, _> = users.iter().map(|user| (&user.name, user)).collect();
     let is_imported = |user: &User| {
@@ -103,16 +97,14 @@ fn put_users(plan: &Plan, sets_replaced: bool, client: &Client, notes: &mut Diff
             );
             continue;
         }
-        let is_replaced = put_user(client, name, settings, former, sets_replaced)
+        let is_replaced = put_user(client, name, settings, former)
             .inspect_err(|_| warn("", &[format!("stopped at the user {name}; the import can be repeated")]))?;
-        match (is_replaced, sets_replaced) {
-            (true, true) => notes.add("widens access", "sets a replaced password again", Some(name)),
-            (true, false) => notes.add(
+        if is_replaced {
+            notes.add(
                 "passwords",
-                "skipped, because they were replaced in the cluster; --yes sets them again",
+                "skipped, because they were replaced in the cluster",
                 Some(name),
-            ),
-            (false, _) => {}
+            );
         }
         count += 1;
         progress.show(count as u64, Some(plan.users.len() as u64), 0);
@@ -128,13 +120,7 @@ fn put_users(plan: &Plan, sets_replaced: bool, client: &Client, notes: &mut Diff
 }
 
 /// Returns whether the cluster has replaced the password of `settings`.
-fn put_user(
-    client: &Client,
-    name: &str,
-    settings: &UserSettings,
-    former: Option<&User>,
-    sets_replaced: bool,
-) -> Result<bool, CliError> {
+fn put_user(client: &Client, name: &str, settings: &UserSettings, former: Option<&User>) -> Result<bool, CliError> {
     let (path, seen) = (path("users", name), former.map(|user| user.revision));
     let mut is_replaced = false;
     if let (Some(revision), Some(_)) = (seen, &settings.password_hash) {
@@ -152,6 +138,6 @@ fn put_user(
         }
     }
     let mut settings = settings.clone();
-    settings.password_hash.take_if(|_| is_replaced && !sets_replaced);
+    settings.password_hash.take_if(|_| is_replaced);
     change(client, Method::PUT, &path, Some(&settings), seen).map(|_| is_replaced)
 }

@@ -54,8 +54,7 @@ pub(crate) struct Mosquitto {
     /// If listeners have different users or rights: the one whose users and rights are imported
     #[arg(long, value_name = "PORT")]
     listener: Option<u16>,
-    /// Do not ask before clients without credentials are disconnected. Also set a password that the cluster has replaced since an
-    /// earlier import
+    /// Do not ask before clients without credentials are disconnected.
     #[arg(long)]
     yes: bool,
 }
@@ -71,7 +70,7 @@ impl Mosquitto {
         // Bridges alone are no reason to shut out the clients of an open cluster.
         let has_accounts = !plan.users.is_empty() || !plan.roles.is_empty();
         let Some(cluster) = has_accounts.then(|| Unadministered::find(client)).flatten() else {
-            return apply::apply(&plan, self.yes, client, output);
+            return apply::apply(&plan, client, output);
         };
         cluster.confirm(client, self.yes)?;
         // A user of Mosquitto must not gain rights through its name.
@@ -84,6 +83,6 @@ impl Mosquitto {
         complain(&format_args!(
             "the password of {name}, which is shown only once: {password}"
         ));
-        apply::apply(&plan, self.yes, &client.logged_in(name, &password), output)
+        apply::apply(&plan, &client.logged_in(name, &password), output)
     }
 }
