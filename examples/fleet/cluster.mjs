@@ -11,6 +11,9 @@ const read = (file) => (existsSync(`secrets/${file}`) ? readFileSync(`secrets/${
 export function secret(name) {
   const imported = read('imported.csv').split(/\r?\n/)
   const found = read(name) || imported.find((row) => row.startsWith(`${name},`))?.slice(name.length + 1)
-  if (!found) throw new Error(`secrets/${name} is missing: apply fleet.toml to a new cluster, and run this program in the folder of that file`)
+  if (!found)
+    throw new Error(
+      `secrets/${name} is missing: apply fleet.toml to a new cluster, and run this program in the folder of that file`,
+    )
   return found
 }
