@@ -356,6 +356,7 @@ pub fn record_decode() -> Vec<Vec<u8>> {
         deleted_at_us: 8,
         expired_at_us: Some(7),
         source: None,
+        tie: 1,
     };
     let origin = OriginRow {
         incarnation: 1,

@@ -345,7 +345,7 @@ impl Message {
         let empty = OutgoingMessage {
             payload: &Bytes::new(),
             metadata: &Metadata::default(),
-            user_properties: &[("banyan-expired", "on")],
+            user_properties: &[(banyan_core::control::EXPIRED, "on")],
             // With a higher QoS, a resumed session would repeat the value itself.
             ..self.encoded_with(QoS::AtMostOnce, retain, subscription_ids, None)
         };

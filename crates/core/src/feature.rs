@@ -47,6 +47,24 @@ pub const HAS_EXPLICIT_RULES: FeatureLevel = FeatureLevel(8);
 /// Nodes accept only peers that prove their secret.
 pub const PROVES_SECRETS: FeatureLevel = FeatureLevel(8);
 
+/// A client's write or deletion wins against another one with the same timestamp.
+pub const BREAKS_TIES: FeatureLevel = FeatureLevel(8);
+
+/// A group without a limit of deliveries makes a dead letter of a message whose failure was reported five times.
+pub const LIMITS_FAILURES: FeatureLevel = FeatureLevel(8);
+
+/// A table or a webhook gets late writes, unless its settings exclude them.
+pub const SENDS_LATE_WRITES: FeatureLevel = FeatureLevel(8);
+
+/// A new value of a topic keeps the attachments of its document.
+pub const KEEPS_ATTACHMENTS: FeatureLevel = FeatureLevel(8);
+
+/// The offline presence value of a device with a fixed identifier does not expire.
+pub const KEEPS_PRESENCE: FeatureLevel = FeatureLevel(8);
+
+/// A keep rule may withhold its values from the retained messages of ordinary subscriptions.
+pub const WITHHOLDS_KEPT_VALUES: FeatureLevel = FeatureLevel(8);
+
 /// The level that a request needs, and the part of it that needs the level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Need {

@@ -128,6 +128,8 @@ pub enum Bug {
     CountedTwice,
     /// A session does not note that a lost connection may have sent unrecorded messages.
     UnmarkedRepetition,
+    /// A client's write loses against a greater payload with the same timestamp.
+    UnbrokenTie,
 }
 
 #[cfg(all(feature = "planted-bugs", not(debug_assertions)))]

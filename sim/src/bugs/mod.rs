@@ -690,6 +690,14 @@ pub const BUGS: &[PlantedBug] = &[
         needs: &[],
     },
     PlantedBug {
+        id: "P-tie",
+        planted_in: &[PlantedIn::Code(Bug::UnbrokenTie)],
+        what: "a client's write loses against a greater payload with the same timestamp",
+        invariants: &["I-17", "I-7"],
+        budget: 100,
+        needs: &[],
+    },
+    PlantedBug {
         id: "P-late",
         planted_in: &[PlantedIn::Entries(entries::deadlines_ignored)],
         what: "a batch is applied after its deadline",

@@ -6,6 +6,8 @@ use std::sync::LazyLock;
 use banyan_core::command::{
     Batch, BatchId, ChangeSecurity, Command, Entry, Item, MemberChange, MemberGoal, Operation, Sender,
 };
+use banyan_core::control::{is_carried, tie_of};
+use banyan_core::feature::BREAKS_TIES;
 use banyan_core::feature::FeatureLevel;
 use banyan_core::keyspace::origin::{OriginRow, origin_key};
 use banyan_core::keyspace::tombstone::tombstone_key;
@@ -22,7 +24,7 @@ use super::histories::Histories;
 use super::rows::Rows;
 use super::rules::{Principal, Rules};
 use super::sessions::{SessionStep, Sessions};
-use super::topic::{TopicState, Value, decide};
+use super::topic::{TopicState, Value, decide, rank_of};
 use super::views::Views;
 use super::{Change, Decision, Forbidden, Outcome, RefusedWill, Request, What, Write, filter};
 use crate::history::{CommittedLog, Condition, RunSettings, Serial};
@@ -426,7 +428,8 @@ impl Replay {
     ) -> (Outcome, Option<u64>) {
         let key = key_of(put.topic.as_str());
         let state = self.topics.get(&key);
-        let rank = |timestamp_us| (timestamp_us, true, &put.payload[..], &put.metadata.as_bytes()[..]);
+        let metadata = self.tied(state, put.timestamp_us, Some(&put.payload), &put.metadata);
+        let rank = |timestamp_us| rank_of(timestamp_us, Some(&put.payload), &metadata);
         let decided = decide(
             state,
             condition_of(put.condition),
@@ -454,7 +457,7 @@ impl Replay {
             qos: put.qos,
             publisher: text(&put.publisher),
             user: self.user_for(&put.topic, &put.publisher),
-            metadata: put.metadata,
+            metadata,
             payload: put.payload,
         };
         let what = What::Put {
@@ -471,11 +474,12 @@ impl Replay {
     pub(super) fn delete(&mut self, index: u64, delete: &command::Delete, ordinal: u32) -> (Outcome, Option<u64>) {
         let key = key_of(delete.topic.as_str());
         let state = self.topics.get(&key);
+        let metadata = self.tied(state, delete.timestamp_us, None, &delete.metadata);
         let decided = decide(
             state,
             condition_of(delete.condition),
             delete.timestamp_us,
-            |timestamp_us| (timestamp_us, false, &[], &[]),
+            |timestamp_us| rank_of(timestamp_us, None, &metadata),
             self.timestamp_max_us(),
             self.stamp_us(state),
         );
@@ -497,9 +501,25 @@ impl Replay {
         };
         self.revision += u64::from(ordinal == 0);
         self.change(index, ordinal, delete.topic.as_str(), What::Delete { timestamp_us });
-        self.bury(key, ordinal, timestamp_us, None);
+        self.bury(key, ordinal, (timestamp_us, tie_of(&metadata)), None);
         let revision = self.revision;
         (Outcome::Done { revision }, Some(timestamp_us))
+    }
+
+    /// The metadata of a change of a topic with `state`, with its tie number.
+    fn tied(
+        &self,
+        state: Option<&TopicState>,
+        timestamp_us: Option<u64>,
+        payload: Option<&Bytes>,
+        metadata: &Metadata,
+    ) -> Metadata {
+        match state.filter(|state| Some(state.timestamp_us()) == timestamp_us) {
+            Some(state) if self.feature_level >= BREAKS_TIES && !is_carried(metadata) => {
+                state.follow(payload, metadata)
+            }
+            _ => metadata.clone(),
+        }
     }
 
     fn delete_filter(&mut self, index: u64, delete: &command::DeleteFilter) -> Outcome {
@@ -516,7 +536,7 @@ impl Replay {
         for (ordinal, key) in (0..).zip(keys) {
             let timestamp_us = self.stamp_us(self.topics.get(&key));
             self.change(index, ordinal, &topic_of(&key), What::Delete { timestamp_us });
-            self.bury(key, ordinal, timestamp_us, None);
+            self.bury(key, ordinal, (timestamp_us, 0), None);
         }
         let revision = self.revision;
         Outcome::Done { revision }
@@ -540,7 +560,7 @@ impl Replay {
         self.revision += 1;
         for (ordinal, (expired_at_us, key, timestamp_us)) in (0..).zip(due) {
             self.change(index, ordinal, &topic_of(&key), What::Expired { timestamp_us });
-            self.bury(key, ordinal, timestamp_us, Some(expired_at_us));
+            self.bury(key, ordinal, (timestamp_us, 0), Some(expired_at_us));
         }
     }
 
@@ -568,11 +588,12 @@ impl Replay {
         }
     }
 
-    fn bury(&mut self, key: String, ordinal: u32, timestamp_us: u64, expired_at_us: Option<u64>) {
+    fn bury(&mut self, key: String, ordinal: u32, (timestamp_us, tie): (u64, u32), expired_at_us: Option<u64>) {
         let tombstone = TopicState::Tombstone {
             revision: self.revision,
             ordinal,
             timestamp_us,
+            tie,
             deleted_at_us: self.log_time_us,
             expired_at_us,
         };
@@ -596,6 +617,7 @@ impl Replay {
                 revision,
                 ordinal,
                 timestamp_us,
+                tie,
                 deleted_at_us,
                 expired_at_us,
             }) => {
@@ -606,6 +628,7 @@ impl Replay {
                     deleted_at_us: *deleted_at_us,
                     expired_at_us: *expired_at_us,
                     source: None,
+                    tie: *tie,
                 };
                 (None, Some(tombstone.encode()))
             }

@@ -1,5 +1,7 @@
 //! Decides writes to one topic: conditions first, then the newest timestamp wins.
 
+use banyan_core::control::{tie_of, with_tie};
+use banyan_core::metadata::Metadata;
 use bytes::Bytes;
 
 use super::Outcome;
@@ -13,6 +15,7 @@ pub(super) enum TopicState {
         revision: u64,
         ordinal: u32,
         timestamp_us: u64,
+        tie: u32,
         deleted_at_us: u64,
         expired_at_us: Option<u64>,
     },
@@ -29,12 +32,13 @@ pub(super) struct Value {
     pub(super) qos: u8,
     pub(super) publisher: String,
     pub(super) user: Option<String>,
-    pub(super) metadata: banyan_core::metadata::Metadata,
+    pub(super) metadata: Metadata,
     pub(super) payload: Bytes,
 }
 
 /// The order of writes and deletes of a topic: the greatest wins, in every order of arrival.
-pub(super) type Rank<'a> = (u64, bool, &'a [u8], &'a [u8]);
+/// Its parts are timestamp, tie number, whether it is a value, payload and metadata.
+pub(super) type Rank<'a> = (u64, u32, bool, &'a [u8], &'a [u8]);
 
 impl TopicState {
     pub(super) fn revision(&self) -> u64 {
@@ -60,9 +64,24 @@ impl TopicState {
 
     fn rank(&self) -> Rank<'_> {
         match self {
-            Self::Value(value) => (value.timestamp_us, true, &value.payload, value.metadata.as_bytes()),
-            Self::Tombstone { timestamp_us, .. } => (*timestamp_us, false, &[], &[]),
+            Self::Value(value) => rank_of(value.timestamp_us, Some(&value.payload), &value.metadata),
+            Self::Tombstone { timestamp_us, tie, .. } => (*timestamp_us, *tie, false, &[], &[]),
         }
+    }
+
+    /// The metadata with which a client's change of the same timestamp follows this state, or equals it. A delete has no `payload`.
+    pub(super) fn follow(&self, payload: Option<&Bytes>, metadata: &Metadata) -> Metadata {
+        let (_, tie, ..) = self.rank();
+        let differs = |value: &Value| Some(&value.payload) != payload || with_tie(&value.metadata, 0) != *metadata;
+        with_tie(metadata, tie + u32::from(self.value().is_some_and(differs)))
+    }
+}
+
+/// The rank of a write, or of a delete, which has no `payload`.
+pub(super) fn rank_of<'a>(timestamp_us: u64, payload: Option<&'a Bytes>, metadata: &'a Metadata) -> Rank<'a> {
+    match payload {
+        Some(payload) => (timestamp_us, tie_of(metadata), true, payload, metadata.as_bytes()),
+        None => (timestamp_us, tie_of(metadata), false, &[], &[]),
     }
 }
 

@@ -66,8 +66,7 @@ struct PublisherClient {
     token: Option<String>,
 }
 
-/// All parts of a message. With the same timestamp and another payload it would be another write, of which the greater
-/// payload wins.
+/// All parts of a message. With the same timestamp and another payload it would be another write.
 struct PendingWrite {
     call: Call,
     payload_bytes: usize,

@@ -12,6 +12,7 @@
 //! | 21 | 8 | log time of the delete, microseconds since the Unix epoch |
 //! | 29 | 8 | in version 2: the time at which the value expired, microseconds since the Unix epoch |
 //! | 29 | 8 | in version 3: the hash of the source's publisher |
+//! | 29 or 37 | 4 | the [tie number](crate::control::tie_of), unless it is 0 |
 //!
 //! | key of kind 0x14 | value |
 //! |---|---|
@@ -23,6 +24,8 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::KeyKind;
 use super::change::{position_key, position_of_key};
 use super::record::FormatError;
+use crate::control::with_tie;
+use crate::metadata::Metadata;
 use crate::position::MessagePosition;
 use crate::publisher::SOURCE_PREFIX;
 
@@ -31,6 +34,7 @@ const VERSION_EXPIRED: u8 = 2;
 const VERSION_OF_SOURCE: u8 = 3;
 const BYTES: usize = 29;
 const LONG_BYTES: usize = BYTES + 8;
+const TIE_BYTES: usize = 4;
 
 /// A tombstone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,6 +52,8 @@ pub struct Tombstone {
     pub expired_at_us: Option<u64>,
     /// [`Tombstone::source_of`] the publisher of the delete. A sink of the latest values must not send it back to its broker.
     pub source: Option<u64>,
+    /// The [tie number](crate::control::tie_of) of the delete.
+    pub tie: u32,
 }
 
 impl Tombstone {
@@ -76,19 +82,33 @@ impl Tombstone {
 
     /// Passes the stored form to `visit`, on the stack.
     pub(crate) fn with_bytes<R>(self, visit: impl FnOnce(&[u8]) -> R) -> R {
-        let mut bytes = [VERSION; LONG_BYTES];
+        let mut bytes = [VERSION; LONG_BYTES + TIE_BYTES];
         bytes[1..9].copy_from_slice(&self.revision.to_be_bytes());
         bytes[9..13].copy_from_slice(&self.ordinal.to_be_bytes());
         bytes[13..21].copy_from_slice(&self.timestamp_us.to_be_bytes());
         bytes[21..BYTES].copy_from_slice(&self.deleted_at_us.to_be_bytes());
-        let (version, further) = match (self.expired_at_us, self.source) {
-            (Some(expired_at_us), _) => (VERSION_EXPIRED, expired_at_us),
-            (None, Some(source)) => (VERSION_OF_SOURCE, source),
-            (None, None) => return visit(&bytes[..BYTES]),
+        let further = match (self.expired_at_us, self.source) {
+            (Some(expired_at_us), _) => Some((VERSION_EXPIRED, expired_at_us)),
+            (None, Some(source)) => Some((VERSION_OF_SOURCE, source)),
+            (None, None) => None,
         };
-        bytes[0] = version;
-        bytes[BYTES..].copy_from_slice(&further.to_be_bytes());
-        visit(&bytes)
+        let mut length = BYTES;
+        if let Some((version, further)) = further {
+            bytes[0] = version;
+            bytes[BYTES..LONG_BYTES].copy_from_slice(&further.to_be_bytes());
+            length = LONG_BYTES;
+        }
+        if self.tie > 0 {
+            bytes[length..length + TIE_BYTES].copy_from_slice(&self.tie.to_be_bytes());
+            length += TIE_BYTES;
+        }
+        visit(&bytes[..length])
+    }
+
+    /// The metadata with which a link passes the deletion on.
+    #[must_use]
+    pub fn metadata(&self) -> Metadata {
+        with_tie(&Metadata::empty(), self.tie)
     }
 
     /// Reads the stored form.
@@ -96,6 +116,12 @@ impl Tombstone {
     /// # Errors
     /// The bytes are not a tombstone: storage is damaged, or a newer version wrote it.
     pub fn parse(bytes: &[u8]) -> Result<Self, FormatError> {
+        let (bytes, tie) = match bytes.split_last_chunk() {
+            Some((head, tie)) if matches!(head.len(), BYTES | LONG_BYTES) && *tie != [0; TIE_BYTES] => {
+                (head, u32::from_be_bytes(*tie))
+            }
+            _ => (bytes, 0),
+        };
         let (version, rest) = match (bytes, bytes.len()) {
             ([version @ VERSION, rest @ ..], BYTES)
             | ([version @ (VERSION_EXPIRED | VERSION_OF_SOURCE), rest @ ..], LONG_BYTES) => (*version, rest),
@@ -110,6 +136,7 @@ impl Tombstone {
             deleted_at_us: u64_at(20),
             expired_at_us: (version == VERSION_EXPIRED).then(|| u64_at(28)),
             source: (version == VERSION_OF_SOURCE).then(|| u64_at(28)),
+            tie,
         })
     }
 }
@@ -152,6 +179,7 @@ mod tests {
         deleted_at_us: 4,
         expired_at_us: None,
         source: None,
+        tie: 0,
     };
 
     #[test]
@@ -171,6 +199,11 @@ mod tests {
         };
         assert_eq!(imported.encode(), [&[3], &bytes[1..], &6_u64.to_be_bytes()].concat());
         assert_eq!(Tombstone::parse(&imported.encode()), Ok(imported));
+        for untied in [TOMBSTONE, imported] {
+            let tied = Tombstone { tie: 7, ..untied };
+            assert_eq!(tied.encode(), [&untied.encode()[..], &[0, 0, 0, 7]].concat());
+            assert_eq!(Tombstone::parse(&tied.encode()), Ok(tied));
+        }
     }
 
     #[test]

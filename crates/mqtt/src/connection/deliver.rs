@@ -311,9 +311,10 @@ impl Connection {
         if let Some(logged) = message.logged.as_ref().filter(|_| failures && qos == QoS::AtLeastOnce) {
             added.extend(logged.attempts());
         }
+        let is_link = self.is_link();
         // A writer must not be able to imitate the properties by which a client maintains its copy.
         let is_withheld = |name: &str| {
-            !control::is_delivered(name)
+            !(control::is_delivered(name) || is_link && name == control::TIE)
                 || (annotate && name == properties::REVISION)
                 || ((annotate || cursors) && name == USER_PROPERTY)
                 || (has_renamed && name.starts_with(properties::OWN_PREFIX))

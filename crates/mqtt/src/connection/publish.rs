@@ -2,7 +2,7 @@
 
 use banyan_core::command::{Command, Delete, Event, Operation, Put, Sender};
 use banyan_core::control;
-use banyan_core::control::{ControlError, ControlNames, PropertyCarrier, WriteProperties};
+use banyan_core::control::{ControlError, PropertyCarrier, WriteProperties};
 use banyan_core::topic::{OrdinaryRoots, Reserved, TopicName, TopicNameError, is_reply};
 use bytes::Bytes;
 
@@ -251,7 +251,8 @@ impl Connection {
         }
         let publisher = self.client.publisher.clone();
         if publish.retain {
-            write(topic, publish, publisher, self.settings.control_names)
+            let properties = control::of_write(&publish.metadata, self.settings.control_names, self.cluster_time_us)?;
+            Ok(write(topic, publish, publisher, properties))
         } else {
             control::check_names(&publish.metadata, PropertyCarrier::Event)?;
             Ok(event(topic, publish, publisher))
@@ -332,14 +333,15 @@ pub(super) fn annotation(name: &'static str, value: &impl ToString) -> (Bytes, B
 }
 
 /// The operation of a retained PUBLISH [MQTT-3.3.1-5], [MQTT-3.3.1-6].
-fn write(topic: TopicName, publish: &Publish, publisher: Bytes, names: ControlNames) -> Result<Operation, Refusal> {
+fn write(topic: TopicName, publish: &Publish, publisher: Bytes, properties: WriteProperties) -> Operation {
     let WriteProperties {
         timestamp_us,
         condition,
+        never_expires,
         metadata,
-    } = control::of_write(&publish.metadata, names)?;
+    } = properties;
     let qos = publish.qos as u8;
-    Ok(if publish.payload.is_empty() {
+    if publish.payload.is_empty() {
         Operation::Delete(Delete {
             topic,
             publisher,

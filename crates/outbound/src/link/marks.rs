@@ -11,11 +11,11 @@
 //! inherited the properties, as that of a patch or a revert has. A long mark counts only if its cluster has no short one, because it
 //! is the same for copies of a cluster, and for copies of a message under other topics.
 
+use banyan_core::control::VIA;
 use banyan_core::metadata::{Metadata, MetadataError};
 use banyan_service::jobs::sinks::short_id;
 use xxhash_rust::xxh3::xxh3_64;
 
-const VIA: &str = "banyan-via";
 const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 const SHORT_DIGITS: usize = 18;
 

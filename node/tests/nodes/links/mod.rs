@@ -7,6 +7,7 @@ mod relays;
 mod shared;
 mod sites;
 mod syncs;
+mod ties;
 
 use std::time::Duration;
 

@@ -88,6 +88,7 @@ fn a_timestamped_delete_of_a_missing_topic_is_remembered() {
         deleted_at_us: START_US,
         expired_at_us: None,
         source: None,
+        tie: 0,
     };
     assert_eq!(node.tombstone("a"), Some(expected));
     assert_eq!(node.run(put_at("a", "late", T - 1)), Outcome::Superseded { winner: 1 });

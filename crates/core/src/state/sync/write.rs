@@ -7,6 +7,8 @@ use super::draft::{Draft, leaf_content, surplus_growth};
 use super::revise::{Urgency, revise, revise_repeated};
 use super::{SyncRefusal, SyncState};
 use crate::command::{DocumentWrite, IncomingRev};
+use crate::control::tie_of;
+use crate::feature::BREAKS_TIES;
 use crate::keyspace::{RecordFields, TopicRecord};
 use crate::limits::{HISTORY_REVS, REV_COST_BYTES};
 use crate::metadata::Metadata;
@@ -168,10 +170,10 @@ fn publish_winner(
         return Ok(());
     }
     let timestamp_us = match draft.document.tree.winner().and_then(|leaf| leaf.rev.value_time_us()) {
-        Some(time_us) => writer
-            .rows
-            .plausible_timestamp_us(&current)
-            .map_or(time_us, |last_us| time_us.max(last_us + 1)),
+        Some(time_us) => match writer.rows.plausible_timestamp_us(&current) {
+            Some(last_us) if last_us == time_us && wins_tie(writer.rows, value.as_ref(), old.as_ref()) => time_us,
+            last_us => last_us.map_or(time_us, |last_us| time_us.max(last_us + 1)),
+        },
         None => writer.rows.stamp(&current),
     };
     let (revision, ordinal) = (writer.rows.next_revision(), 0);
@@ -212,6 +214,12 @@ fn publish_winner(
         .published(writer.rows, std::slice::from_ref(&change), &mut applied.assigned)?;
     applied.changes.push(change);
     Ok(())
+}
+
+/// Whether `value` follows the `old` record by its tie number, so that it needs no later timestamp.
+fn wins_tie(rows: &Rows, value: Option<&Content>, old: Option<&TopicRecord>) -> bool {
+    let is_later = |(value, old): (&Content, &TopicRecord)| tie_of(&value.metadata) > tie_of(&old.metadata());
+    rows.level() >= BREAKS_TIES && value.zip(old).is_some_and(is_later)
 }
 
 /// The outcome of a write that is refused, or brings nothing new.

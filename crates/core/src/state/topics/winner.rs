@@ -1,14 +1,18 @@
 //! Decides which write wins: the newest timestamp.
 //!
-//! All writes and deletes of a topic with a timestamp are ordered by (timestamp, value over delete, payload bytes,
-//! metadata bytes). The greatest wins, in every order of arrival.
+//! All writes and deletes of a topic with a timestamp are ordered by (timestamp, [tie number](crate::control::tie_of), value over
+//! delete, payload bytes, metadata bytes). The greatest wins, in every order of arrival. A client's change gets the tie number that it
+//! needs to win against one with the same timestamp.
 
 use std::cmp::Ordering;
 
 use super::Topics;
 use super::records::Current;
-use crate::command::{Condition, Put};
+use crate::command::{Condition, Delete, Put};
+use crate::control::{is_carried, tie_of, with_tie};
+use crate::feature::BREAKS_TIES;
 use crate::limits::TIMESTAMP_AHEAD_MAX_US;
+use crate::planted::{Bug, planted};
 use crate::state::rows::{Rows, TopicKey};
 use crate::state::{ApplyError, Outcome};
 
@@ -33,15 +37,6 @@ pub(in crate::state) fn condition_failed(current: &Current) -> Outcome {
 }
 
 impl Rows {
-    /// Compares a delete with `timestamp_us` to the topic's current state. `Equal`: it is the same delete.
-    pub(in crate::state) fn compare_delete(&self, timestamp_us: u64, current: &Current) -> Ordering {
-        let by_time = Some(timestamp_us).cmp(&self.plausible_timestamp_us(current));
-        match current {
-            Current::Missing | Current::Tombstone(_) => by_time,
-            Current::Record(_) => by_time.then(Ordering::Less),
-        }
-    }
-
     /// The refusal of a client's timestamp that is too far ahead of log time.
     pub(in crate::state) const fn timestamp_ahead(&self, timestamp_us: u64) -> Option<Outcome> {
         let ahead_us = timestamp_us.saturating_sub(self.log_time_us());
@@ -62,22 +57,74 @@ impl Rows {
 }
 
 impl Topics {
-    /// Compares `put` with `timestamp_us` to `current`, the state of the topic with `key`. `Equal`: it is the same
-    /// write.
-    pub(in crate::state) fn compare_put(
+    /// Compares `put` with `timestamp_us` to `current`, the state of the topic with `key`, and gives it a tie number if it needs one.
+    /// `Equal`: it is the same write.
+    pub(in crate::state) fn rank_put(
         &self,
         rows: &mut Rows,
-        put: &Put,
+        put: &mut Put,
         timestamp_us: u64,
         key: &TopicKey,
         current: &Current,
     ) -> Result<Ordering, ApplyError> {
         let by_time = Some(timestamp_us).cmp(&rows.plausible_timestamp_us(current));
-        if by_time != Ordering::Equal || !matches!(current, Current::Record(_)) {
-            return Ok(by_time.then(Ordering::Greater));
+        if by_time != Ordering::Equal {
+            return Ok(by_time);
+        }
+        let has_ties = rows.level() >= BREAKS_TIES;
+        let is_of_client = has_ties && !is_carried(&put.metadata) && !planted(Bug::UnbrokenTie);
+        if let Current::Tombstone(tombstone) = current {
+            if is_of_client {
+                put.metadata = with_tie(&put.metadata, tombstone.tie);
+                return Ok(Ordering::Greater);
+            }
+            return Ok(tie_of(&put.metadata).cmp(&tombstone.tie).then(Ordering::Greater));
         }
         let record = self.record(rows, key)?;
-        let by_payload = put.payload[..].cmp(record.payload_bytes());
-        Ok(by_payload.then_with(|| put.metadata.as_bytes()[..].cmp(record.metadata_bytes())))
+        let stored = record.metadata();
+        if is_of_client {
+            if put.payload == record.payload_bytes() && put.metadata == with_tie(&stored, 0) {
+                return Ok(Ordering::Equal);
+            }
+            put.metadata = with_tie(&put.metadata, tie_of(&stored).saturating_add(1));
+            return Ok(Ordering::Greater);
+        }
+        let by_tie = match has_ties {
+            true => tie_of(&put.metadata).cmp(&tie_of(&stored)),
+            false => Ordering::Equal,
+        };
+        let by_payload = by_tie.then_with(|| put.payload[..].cmp(record.payload_bytes()));
+        Ok(by_payload.then_with(|| put.metadata.as_bytes().cmp(stored.as_bytes())))
+    }
+
+    /// As [`rank_put`](Self::rank_put), for a delete.
+    pub(in crate::state) fn rank_delete(
+        &self,
+        rows: &mut Rows,
+        delete: &mut Delete,
+        timestamp_us: u64,
+        key: &TopicKey,
+        current: &Current,
+    ) -> Result<Ordering, ApplyError> {
+        let by_time = Some(timestamp_us).cmp(&rows.plausible_timestamp_us(current));
+        if by_time != Ordering::Equal {
+            return Ok(by_time);
+        }
+        let has_ties = rows.level() >= BREAKS_TIES;
+        if let Current::Tombstone(tombstone) = current {
+            return Ok(match has_ties && is_carried(&delete.metadata) {
+                true => tie_of(&delete.metadata).cmp(&tombstone.tie),
+                false => Ordering::Equal,
+            });
+        }
+        if !has_ties {
+            return Ok(Ordering::Less);
+        }
+        let stored = tie_of(&self.record(rows, key)?.metadata());
+        if is_carried(&delete.metadata) {
+            return Ok(tie_of(&delete.metadata).cmp(&stored).then(Ordering::Less));
+        }
+        delete.metadata = with_tie(&delete.metadata, stored.saturating_add(1));
+        Ok(Ordering::Greater)
     }
 }

@@ -6,6 +6,8 @@ use bytes::Bytes;
 
 use super::{Writer, deleted_by};
 use crate::command::{Delete, Event, Put};
+use crate::control::tie_of;
+use crate::feature::BREAKS_TIES;
 use crate::keyspace::history::{Version, VersionContent};
 use crate::keyspace::{MessageContent, RecordFields, Tombstone, TopicRecord};
 use crate::planted::{Bug, planted};
@@ -41,7 +43,7 @@ impl Rows {
 impl Writer<'_> {
     pub(super) fn put(
         &mut self,
-        put: Put,
+        mut put: Put,
         expiry: MissingExpiry,
         revision: u64,
         changes: &mut Vec<Change>,
@@ -58,7 +60,10 @@ impl Writer<'_> {
                 if let Some(refusal) = self.rows.timestamp_ahead(timestamp_us) {
                     return Ok(refusal);
                 }
-                match self.topics.compare_put(self.rows, &put, timestamp_us, &key, &current)? {
+                match self
+                    .topics
+                    .rank_put(self.rows, &mut put, timestamp_us, &key, &current)?
+                {
                     Ordering::Greater => timestamp_us,
                     order => {
                         let outcome = not_newer(order, put.condition, &current);
@@ -163,7 +168,7 @@ fn event_of(delete: Delete) -> Event {
 impl Writer<'_> {
     pub(super) fn delete(
         &mut self,
-        delete: Delete,
+        mut delete: Delete,
         revision: u64,
         changes: &mut Vec<Change>,
     ) -> Result<Outcome, ApplyError> {
@@ -182,7 +187,10 @@ impl Writer<'_> {
                 if let Some(refusal) = self.rows.timestamp_ahead(timestamp_us) {
                     return Ok(refusal);
                 }
-                match self.rows.compare_delete(timestamp_us, &current) {
+                match self
+                    .topics
+                    .rank_delete(self.rows, &mut delete, timestamp_us, &key, &current)?
+                {
                     Ordering::Greater => timestamp_us,
                     order => {
                         let outcome = not_newer(order, delete.condition, &current);
@@ -261,6 +269,11 @@ impl Writer<'_> {
             deleted_at_us: self.rows.log_time_us(),
             expired_at_us: deletion.cause.stored().filter(|_| self.rows.level() >= MARKS_EXPIRIES),
             source: Tombstone::source_of(&deletion.publisher).filter(|_| self.rows.level() >= CONVERGES_LINKS),
+            tie: if self.rows.level() >= BREAKS_TIES {
+                tie_of(&deletion.metadata)
+            } else {
+                0
+            },
         };
         self.store_tombstone(&topic, key, current, &tombstone)?;
         // In advance: groups get the deletions of a command only after the last one.

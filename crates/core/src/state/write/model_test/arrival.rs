@@ -1,26 +1,28 @@
-//! Independence of the order of arrival.
+//! Independence of the order of arrival, for the changes that links carry.
 
 use super::*;
+use crate::control::{tie_of, with_tie};
 
-/// A write (with payload and metadata) or delete of one topic at a timestamp.
-type Arrival = (u64, Option<(Bytes, Metadata)>);
+/// A write (with payload and metadata) or delete of one topic, with its timestamp and tie number.
+type Arrival = (u64, u32, Option<(Bytes, Metadata)>);
 
 fn arrival() -> impl Strategy<Value = Arrival> {
-    (1_u64..4, prop::option::weighted(0.7, (payload(), metadata())))
+    (1_u64..3, 1_u32..3, prop::option::weighted(0.7, (payload(), metadata())))
 }
 
-fn operation_of((timestamp_us, value): &Arrival) -> Operation {
+fn operation_of((timestamp_us, tie, value): &Arrival) -> Operation {
     let timestamp_us = Some(*timestamp_us);
     match value.clone() {
         Some((payload, metadata)) => Put {
             payload,
-            metadata,
+            metadata: with_tie(&metadata, *tie),
             timestamp_us,
             ..put("t", "x")
         }
         .into(),
         None => Delete {
             timestamp_us,
+            metadata: with_tie(&Metadata::empty(), *tie),
             ..delete("t")
         }
         .into(),
@@ -63,7 +65,7 @@ fn result_of(arrivals: &[&Arrival]) -> (Arrival, u128) {
             payload: &payload,
         };
         sum.replace_row(b"value", None, Some(fields.encode().as_bytes()));
-        (timestamp_us, Some((payload, metadata)))
+        (timestamp_us, tie_of(&metadata), Some((payload, with_tie(&metadata, 0))))
     } else {
         let tombstone = snapshot
             .tombstone(&topic("t"))
@@ -75,7 +77,7 @@ fn result_of(arrivals: &[&Arrival]) -> (Arrival, u128) {
             ..tombstone
         };
         sum.replace_row(b"tombstone", None, Some(&timeless.encode()));
-        (tombstone.timestamp_us, None)
+        (tombstone.timestamp_us, tombstone.tie, None)
     };
     assert_eq!(snapshot.topic_count + snapshot.tombstone_count, 1);
     (winner, sum)
@@ -98,10 +100,10 @@ proptest! {
     /// I-17: for any order of arrival, the same write or delete wins, and the rest of the state is the same.
     #[test]
     fn the_result_is_independent_of_the_order_of_arrival(arrivals in prop::collection::vec(arrival(), 1..=6)) {
-        // (timestamp, value over delete, payload, metadata): `None` is less than any `Some`.
-        let greatest = arrivals.iter().max().unwrap().clone();
         let expected = result_of(&arrivals.iter().collect::<Vec<_>>());
-        assert_eq!(expected.0, greatest);
+        // `None` is less than any `Some`.
+        let rank = |(timestamp_us, tie, value): &Arrival| (*timestamp_us, *tie, value.clone().map(|(payload, _)| payload));
+        assert_eq!(Some(rank(&expected.0)), arrivals.iter().map(rank).max());
         let mut order: Vec<_> = arrivals.iter().collect();
         let count = order.len();
         permutations(&mut order, count, &mut |order| assert_eq!(result_of(order), expected));

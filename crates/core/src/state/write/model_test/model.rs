@@ -1,6 +1,9 @@
 //! A simple model of the rules.
 
+use std::cmp::Ordering;
+
 use super::*;
+use crate::control::{tie_of, with_tie};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum TopicState {
@@ -14,18 +17,19 @@ enum TopicState {
         revision: u64,
         ordinal: u32,
         timestamp_us: u64,
+        tie: u32,
         deleted_at_us: u64,
     },
 }
 
 /// The values that are compared to find the winner.
-type Rank = (u64, Option<(Bytes, Bytes)>);
+type Rank = (u64, u32, Option<(Bytes, Bytes)>);
 
 impl TopicState {
     fn rank(&self) -> Rank {
         match self {
             Self::Value { rank, .. } => rank.clone(),
-            Self::Tombstone { timestamp_us, .. } => (*timestamp_us, None),
+            Self::Tombstone { timestamp_us, tie, .. } => (*timestamp_us, *tie, None),
         }
     }
 
@@ -101,31 +105,34 @@ impl Model {
         let latest = self.topics.get(&stored(topic));
         let Some(timestamp_us) = timestamp_us else {
             let after = latest.map_or(0, |state| state.rank().0 + 1);
-            return Ok((self.now_us.max(after), content));
+            return Ok((self.now_us.max(after), 0, content));
         };
         if timestamp_us > self.now_us + TIMESTAMP_AHEAD_MAX_US {
             return Err(Outcome::TimestampAhead {
                 ahead_us: timestamp_us - self.now_us,
             });
         }
-        let rank = (timestamp_us, content);
-        match latest {
-            Some(state) if state.rank() == rank => Err(Outcome::Unchanged {
-                revision: state.revision(),
-            }),
-            Some(state) if state.rank() > rank && condition == Condition::None => Err(Outcome::Superseded {
-                winner: state.revision(),
-            }),
-            Some(state) if state.rank() > rank => Err(failed),
-            _ => Ok(rank),
+        let Some(state) = latest else {
+            return Ok((timestamp_us, 0, content));
+        };
+        let (last_us, tie, stored) = state.rank();
+        let revision = state.revision();
+        match timestamp_us.cmp(&last_us) {
+            Ordering::Greater => Ok((timestamp_us, 0, content)),
+            Ordering::Equal if content == stored => Err(Outcome::Unchanged { revision }),
+            // A value follows a deletion with the same number.
+            Ordering::Equal => Ok((timestamp_us, tie + u32::from(stored.is_some()), content)),
+            Ordering::Less if condition == Condition::None => Err(Outcome::Superseded { winner: revision }),
+            Ordering::Less => Err(failed),
         }
     }
 
-    fn bury(&mut self, key: String, ordinal: u32, timestamp_us: u64) {
+    fn bury(&mut self, key: String, ordinal: u32, timestamp_us: u64, tie: u32) {
         let tombstone = TopicState::Tombstone {
             revision: self.revision,
             ordinal,
             timestamp_us,
+            tie,
             deleted_at_us: self.now_us,
         };
         self.topics.insert(key, tombstone);
@@ -156,12 +163,12 @@ impl Model {
     }
 
     fn delete(&mut self, delete: &Delete) -> Result<Outcome, Outcome> {
-        let (timestamp_us, _) = self.decide(&delete.topic, delete.condition, delete.timestamp_us, None)?;
+        let (timestamp_us, tie, _) = self.decide(&delete.topic, delete.condition, delete.timestamp_us, None)?;
         if delete.timestamp_us.is_none() && self.value_revision(&delete.topic).is_none() {
             return Err(Outcome::NotFound);
         }
         self.revision += 1;
-        self.bury(stored(&delete.topic), 0, timestamp_us);
+        self.bury(stored(&delete.topic), 0, timestamp_us, tie);
         Ok(Outcome::Deleted {
             revision: self.revision,
         })
@@ -181,7 +188,7 @@ impl Model {
         }
         let count = found.len() as u32;
         for (ordinal, (key, timestamp_us)) in (0..).zip(found) {
-            self.bury(key, ordinal, self.now_us.max(timestamp_us + 1));
+            self.bury(key, ordinal, self.now_us.max(timestamp_us + 1), 0);
         }
         Outcome::DeletedMany {
             revision: self.revision,
@@ -223,7 +230,7 @@ impl Model {
         due.truncate(limit as usize);
         self.revision += u64::from(!due.is_empty());
         for (ordinal, (_, key, timestamp_us)) in (0..).zip(due) {
-            self.bury(key, ordinal, timestamp_us);
+            self.bury(key, ordinal, timestamp_us, 0);
         }
     }
 
@@ -261,11 +268,11 @@ impl Model {
         for (key, state) in &self.topics {
             let topic = topic(&key.replace('\0', "/"));
             let found = if let Some(record) = snapshot.get(&topic).unwrap() {
-                let content = (record.payload(), record.metadata().as_bytes().clone());
+                let content = (record.payload(), with_tie(&record.metadata(), 0).as_bytes().clone());
                 TopicState::Value {
                     revision: record.revision(),
                     created_revision: record.created_revision(),
-                    rank: (record.timestamp_us(), Some(content)),
+                    rank: (record.timestamp_us(), tie_of(&record.metadata()), Some(content)),
                     expires_at_us: record.expires_at_us(),
                 }
             } else {
@@ -273,6 +280,7 @@ impl Model {
                     revision,
                     ordinal,
                     timestamp_us,
+                    tie,
                     deleted_at_us,
                     ..
                 } = snapshot.tombstone(&topic).unwrap().unwrap();
@@ -280,6 +288,7 @@ impl Model {
                     revision,
                     ordinal,
                     timestamp_us,
+                    tie,
                     deleted_at_us,
                 }
             };

@@ -1,0 +1,66 @@
+//! Changes with the same timestamp end equal in linked and synced clusters.
+
+use banyan_testing::packets::{state, with_properties};
+use banyan_testing::wait::until;
+
+use super::{PATIENCE, ok, record, url};
+use crate::in_process::Node;
+
+const TIME_S: u64 = 1_700_000_000;
+
+fn report(node: &Node, payload: &str) {
+    let change = with_properties(state("site/door", payload), &[("timestamp", &TIME_S.to_string())]);
+    node.client("door").put(change);
+}
+
+#[track_caller]
+fn await_door(node: &Node, payload: &str) {
+    until(payload, PATIENCE, || {
+        let (status, body) = node.get("/v1/topics/site/door");
+        (body == payload || status == 404 && payload.is_empty()).then_some(())
+    });
+}
+
+#[test]
+fn the_later_change_passes_a_sink_a_source_and_a_sync_job() {
+    for kind in ["sink", "source", "job"] {
+        let (here, there) = (Node::start(), Node::start());
+        match kind {
+            "sink" => ok(&here, &format!("sink set up site/# --to {}", url(&there))),
+            "source" => ok(&there, &format!("source set down site/# --from {}", url(&here))),
+            _ => {
+                ok(&here, "sync set site");
+                ok(&there, "sync set site");
+                let remote = there.server().http_addresses()[0];
+                ok(&here, &format!("sync job set both site http://{remote}/couch/site"))
+            }
+        };
+        for payload in ["open", "closed", "ajar"] {
+            report(&here, payload);
+            await_door(&there, payload);
+            assert_eq!(record(&there, "site/door")["timestamp"], TIME_S * 1_000_000, "{kind}");
+        }
+        for payload in ["", "ajar"] {
+            report(&here, payload);
+            await_door(&there, payload);
+        }
+    }
+}
+
+#[test]
+fn changes_that_cross_on_the_way_end_equal() {
+    let (here, there) = (Node::start(), Node::start());
+    ok(&here, &format!("sink set up site/# --to {}", url(&there)));
+    ok(&here, &format!("source set down site/# --from {}", url(&there)));
+    ok(&here, "sink pause up");
+    ok(&here, "source pause down");
+    report(&here, "open");
+    report(&here, "closed");
+    report(&there, "stuck");
+    ok(&here, "sink run up");
+    ok(&here, "source run down");
+    await_door(&there, "closed");
+    there.client("last").write("site/end", "1");
+    record(&here, "site/end");
+    assert_eq!(here.get("/v1/topics/site/door").1, "closed");
+}
