@@ -482,7 +482,7 @@ fn property(name: &str, value: &str) -> (Bytes, Bytes) {
 fn metadata(message: &Message) -> Metadata {
     let mut builder = MetadataBuilder::new();
     if let Some(timestamp_us) = message.timestamp_us {
-        builder.user_property("timestamp", &seconds(timestamp_us));
+        builder.user_property("banyan-timestamp", &seconds(timestamp_us));
     }
     match message.condition {
         Condition::None => {}
@@ -582,7 +582,10 @@ mod tests {
         };
         let metadata = metadata(&message);
         let properties: Vec<_> = metadata.user_properties().collect();
-        assert_eq!(properties, [("timestamp", "1.500000"), ("banyan-if-revision", "3")]);
+        assert_eq!(
+            properties,
+            [("banyan-timestamp", "1.500000"), ("banyan-if-revision", "3")]
+        );
         assert!(message_of(&call(false), 9).unwrap().payload.is_empty());
     }
 }

@@ -2,15 +2,17 @@
 //!
 //! A control property is named `banyan-NAME`. Every other name belongs to the clients, with two exceptions on a write:
 //!
-//! - `timestamp` is the time of the value if it is a number, because the clients of flespi send it.
+//! - `timestamp` is the time of the value if it is a plausible one, because the clients of flespi send it.
 //! - `if-revision`, `if-absent` and `if-present` are refused, so that a missing prefix cannot make a write unconditional.
 //!
 //! The settings of a node can leave these names to the clients too ([`ControlNames`]).
 
 mod sequence;
+mod tie;
 mod write;
 
 pub use self::sequence::{SEQUENCE, refuse_sequence, sequence_of};
+pub use self::tie::{TIE, VIA, is_carried, tie_of, with_tie};
 pub use self::write::{WriteProperties, both_conditions, of_write};
 use crate::metadata::Metadata;
 use crate::position::MessagePosition;
@@ -25,6 +27,9 @@ pub const CURSOR_PROPERTIES: [&str; 4] = ["banyan-cursor", "banyan-time", "banya
 
 /// The user property with the authenticated user of the publisher. Clients get it with [`Control::Annotate`] or [`Control::Cursors`].
 pub const USER_PROPERTY: &str = "banyan-user";
+
+/// The user property of the empty message that replaces an expired value.
+pub const EXPIRED: &str = "banyan-expired";
 
 /// The user properties of a message whose failure a client with [`Control::Failures`] can report: the number of this delivery, and the
 /// most that its group permits.
@@ -65,6 +70,8 @@ pub enum Control {
     Failures,
     /// SUBSCRIBE: the parameters of a query of objects.
     Query,
+    /// Write: the value does not expire, although its subtree has a default expiry.
+    Expiry,
 }
 
 impl Control {
@@ -90,6 +97,7 @@ impl Control {
             Self::Cursors,
             Self::Failures,
             Self::Query,
+            Self::Expiry,
         ])
     }
 
@@ -113,6 +121,7 @@ impl Control {
             Self::Cursors => "cursors",
             Self::Failures => "failures",
             Self::Query => "query",
+            Self::Expiry => "expiry",
         }
     }
 
@@ -138,7 +147,9 @@ impl Control {
     const fn places(self) -> &'static [PropertyCarrier] {
         match self {
             Self::Annotate | Self::OwnProperties | Self::Cursors | Self::Failures => &[PropertyCarrier::Connect],
-            Self::Timestamp | Self::IfRevision | Self::IfAbsent | Self::IfPresent => &[PropertyCarrier::Write],
+            Self::Timestamp | Self::IfRevision | Self::IfAbsent | Self::IfPresent | Self::Expiry => {
+                &[PropertyCarrier::Write]
+            }
             Self::WriteId | Self::Sequence => &[PropertyCarrier::Write, PropertyCarrier::Event],
             Self::Since | Self::Marker | Self::Consistency | Self::Deliver | Self::Where | Self::Query => {
                 &[PropertyCarrier::Subscribe]
@@ -210,17 +221,21 @@ impl ControlNames {
 }
 
 /// Whether readers receive the user property `name`. A write-id or number is withheld, because a program that republishes it
-/// would have its message taken for a repetition. An import can have stored one.
+/// would have its message taken for a repetition. An import can have stored one. With a tie number, its message could lose.
 #[must_use]
 pub fn is_delivered(name: &str) -> bool {
-    !matches!(Control::prefixed(name), Some(Control::WriteId | Control::Sequence))
+    !is_key(name) && name != TIE
+}
+
+fn is_key(name: &str) -> bool {
+    matches!(Control::prefixed(name), Some(Control::WriteId | Control::Sequence))
 }
 
 /// Removes every write-id and number from `metadata`, and returns the first unless it is empty.
 pub fn take_write_id(metadata: &mut Metadata) -> Option<String> {
-    let (_, id) = metadata.user_properties().find(|(name, _)| !is_delivered(name))?;
+    let (_, id) = metadata.user_properties().find(|(name, _)| is_key(name))?;
     let id = id.to_owned();
-    *metadata = metadata.without_user_properties(|name| !is_delivered(name));
+    *metadata = metadata.without_user_properties(is_key);
     Some(id).filter(|id| !id.is_empty())
 }
 
@@ -241,7 +256,9 @@ pub fn check_name(name: &str, place: PropertyCarrier) -> Result<(), ControlError
         Some(control) if control.places().contains(&place) => Ok(()),
         Some(control) => Err(ControlError::Misplaced(control)),
         // A program may pass a message on with the properties that it has received.
-        None if place != PropertyCarrier::Connect && (CURSOR_PROPERTIES.contains(&name) || name == USER_PROPERTY) => {
+        None if place != PropertyCarrier::Connect
+            && (CURSOR_PROPERTIES.contains(&name) || [USER_PROPERTY, EXPIRED].contains(&name)) =>
+        {
             Ok(())
         }
         None => spelling::meant(rest, Control::all().map(Control::name))
@@ -285,6 +302,11 @@ pub enum ControlError {
         "condition-invalid: banyan-if-absent, banyan-if-present and banyan-if-revision contradict each other; write one of them"
     )]
     Contradiction,
+    /// `banyan-expiry` has another value than `never`.
+    #[error(
+        "property-invalid: {PREFIX}expiry accepts only the value never; give a duration as Message Expiry Interval"
+    )]
+    ExpiryForm,
     /// `banyan-sequence` is malformed.
     #[error("property-invalid: write {SEQUENCE}=WRITER:NUMBER with a random name and a whole number from 1")]
     SequenceForm,

@@ -2,7 +2,7 @@
 
 use std::num::NonZeroU64;
 
-use super::{ControlError, is_delivered, parse_whole};
+use super::{ControlError, is_key, parse_whole};
 use crate::metadata::Metadata;
 
 /// The name of the user property.
@@ -16,7 +16,7 @@ pub fn sequence_of(metadata: &Metadata) -> Result<Option<(&str, NonZeroU64)>, Co
     let Some(value) = metadata.user_property(SEQUENCE) else {
         return Ok(None);
     };
-    let keys = metadata.user_properties().filter(|(name, _)| !is_delivered(name));
+    let keys = metadata.user_properties().filter(|(name, _)| is_key(name));
     if keys.count() > 1 {
         return Err(ControlError::SequenceBesideKey);
     }

@@ -2,6 +2,7 @@
 
 use super::{Control, ControlError, ControlNames, PropertyCarrier, check_name, parse_whole};
 use crate::command::Condition;
+use crate::limits::TIMESTAMP_AHEAD_MAX_US;
 use crate::metadata::Metadata;
 use crate::timestamp::{TimestampError, parse_timestamp_us};
 
@@ -12,21 +13,28 @@ pub struct WriteProperties {
     pub timestamp_us: Option<u64>,
     /// All conditions as one.
     pub condition: Condition,
-    /// The metadata without conditions and `banyan-timestamp`, in a buffer of exact size. `timestamp` stays in it.
+    /// Whether a value without an expiry of its own gets none from its subtree.
+    pub never_expires: bool,
+    /// The metadata without conditions, `banyan-expiry` and `banyan-timestamp`, in a buffer of exact size. `timestamp` stays in it.
     pub metadata: Metadata,
 }
 
-/// Parses the user properties of a write or deletion. A `timestamp` that is not a number belongs to the client.
+/// The start of the year 2001, microseconds. A device that has restarted without the time counts from 1970 or 2000.
+const PLAUSIBLE_FROM_US: u64 = 978_307_200_000_000;
+
+/// Parses the user properties of a write or deletion at the cluster's time `now_us`. A `timestamp` that is no plausible time belongs to
+/// the client, whose program may not know that the name has a meaning.
 ///
 /// # Errors
 /// A control property is invalid, misspelt or misplaced, or a condition lacks `banyan-`.
-pub fn of_write(metadata: &Metadata, names: ControlNames) -> Result<WriteProperties, ControlError> {
+pub fn of_write(metadata: &Metadata, names: ControlNames, now_us: u64) -> Result<WriteProperties, ControlError> {
     let (mut own_us, mut prefixed_us, mut condition) = (None, None, Condition::None);
     let is_removed = |name: &str| match names.meaning(name) {
         Some(Control::Timestamp) => name != Control::Timestamp.name(),
+        Some(Control::Expiry) => true,
         other => other.is_some_and(Control::is_condition),
     };
-    let mut removes = false;
+    let (mut removes, mut never_expires) = (false, false);
     for (name, value) in metadata.user_properties() {
         check_name(name, PropertyCarrier::Write)?;
         if let Some(condition) = names.bare_condition(name) {
@@ -42,7 +50,15 @@ pub fn of_write(metadata: &Metadata, names: ControlNames) -> Result<WritePropert
             Control::Timestamp if is_removed(name) => {
                 prefixed_us = prefixed_us.or(Some(timestamp_us(value)?.ok_or(ControlError::TimestampForm)?));
             }
-            Control::Timestamp if own_us.is_none() => own_us = timestamp_us(value)?,
+            Control::Timestamp if own_us.is_none() => {
+                let plausible = PLAUSIBLE_FROM_US..=now_us.saturating_add(TIMESTAMP_AHEAD_MAX_US);
+                own_us = parse_timestamp_us(value)
+                    .ok()
+                    .flatten()
+                    .filter(|time_us| plausible.contains(time_us));
+            }
+            Control::Expiry if value == "never" => never_expires = true,
+            Control::Expiry => return Err(ControlError::ExpiryForm),
             Control::IfRevision => {
                 let revision = parse_whole(value).ok_or(ControlError::IfRevision)?;
                 condition = both_conditions(condition, Condition::Revision(revision))?;
@@ -55,6 +71,7 @@ pub fn of_write(metadata: &Metadata, names: ControlNames) -> Result<WritePropert
     Ok(WriteProperties {
         timestamp_us: prefixed_us.or(own_us),
         condition,
+        never_expires,
         metadata: match removes {
             true => metadata.without_user_properties(is_removed),
             false => metadata.detach(),

@@ -11,12 +11,14 @@ fn metadata(user_properties: &[(&str, &str)]) -> Metadata {
     builder.build().unwrap()
 }
 
+const NOW_US: u64 = 1_800_000_000_000_000;
+
 fn written(user_properties: &[(&str, &str)]) -> WriteProperties {
-    of_write(&metadata(user_properties), ControlNames::default()).unwrap()
+    of_write(&metadata(user_properties), ControlNames::default(), NOW_US).unwrap()
 }
 
 fn refused(user_properties: &[(&str, &str)]) -> ControlError {
-    of_write(&metadata(user_properties), ControlNames::default()).unwrap_err()
+    of_write(&metadata(user_properties), ControlNames::default(), NOW_US).unwrap_err()
 }
 
 #[test]
@@ -25,6 +27,7 @@ fn a_timestamp_is_kept_and_forwarded() {
     let expected = WriteProperties {
         timestamp_us: Some(1_490_347_944_893_743),
         condition: Condition::None,
+        never_expires: false,
         metadata: metadata(&properties),
     };
     assert_eq!(written(&properties), expected);
@@ -36,20 +39,33 @@ fn non_numeric_timestamp_is_an_ordinary_property() {
     assert_eq!(written(&properties).timestamp_us, None);
     assert_eq!(written(&properties).metadata, metadata(&properties));
     assert_eq!(
-        written(&[("timestamp", "soon"), ("timestamp", "2"), ("timestamp", "3")]).timestamp_us,
-        Some(2_000_000)
+        written(&[
+            ("timestamp", "soon"),
+            ("timestamp", "1800000005"),
+            ("timestamp", "1800000000")
+        ])
+        .timestamp_us,
+        Some(NOW_US + 5_000_000)
     );
+}
+
+#[test]
+fn an_implausible_time_counts_as_none_only_under_the_short_name() {
+    for time in ["-1", "0", "12.5", "946684812", "1800000005.1", "100000000000000000000"] {
+        assert_eq!(written(&[("timestamp", time)]).timestamp_us, None, "{time}");
+    }
+    assert_eq!(written(&[("banyan-timestamp", "2")]).timestamp_us, Some(2_000_000));
 }
 
 #[test]
 fn timestamp_out_of_range_is_refused() {
     assert!(
-        refused(&[("timestamp", "-1")])
+        refused(&[("banyan-timestamp", "-1")])
             .to_string()
             .starts_with("timestamp-invalid: before 1970")
     );
     assert!(
-        refused(&[("timestamp", "100000000000000000000")])
+        refused(&[("banyan-timestamp", "100000000000000000000")])
             .to_string()
             .starts_with("timestamp-ahead: ")
     );
@@ -89,6 +105,7 @@ fn other_metadata_survives_the_removal_of_a_condition() {
             .as_ref()
             .unwrap(),
         ControlNames::default(),
+        NOW_US,
     )
     .unwrap();
     assert_eq!((found.condition, found.metadata), (Condition::Present, kept));
@@ -146,7 +163,7 @@ fn a_condition_without_the_prefix_is_refused_unless_it_is_listed() {
     for control in [Control::IfRevision, Control::IfAbsent, Control::IfPresent] {
         let properties = [(control.name(), "1")];
         assert_eq!(refused(&properties), ControlError::BareCondition(control.name()));
-        let listed = of_write(&metadata(&properties), ControlNames::default().leaving(control)).unwrap();
+        let listed = of_write(&metadata(&properties), ControlNames::default().leaving(control), NOW_US).unwrap();
         assert_eq!(
             (listed.condition, listed.metadata),
             (Condition::None, metadata(&properties))

@@ -126,6 +126,8 @@ pub struct Connection {
     client: ClientTerms,
     session: SessionTerms,
     timers: Timers,
+    /// See [`set_cluster_time`](Self::set_cluster_time).
+    cluster_time_us: u64,
     pace: PublishPace,
     acks: AckQueue,
     inbound: Inbound,
@@ -166,6 +168,7 @@ impl Connection {
             client: ClientTerms::unknown(),
             session: SessionTerms::default(),
             timers: Timers::new(now_ms, settings.connect_timeout_ms),
+            cluster_time_us: u64::MAX,
             pace: PublishPace::new(settings.publish_rate_max),
             acks: AckQueue::default(),
             inbound: Inbound::default(),
@@ -187,6 +190,17 @@ impl Connection {
             counters: Counters::default(),
             settings,
         }
+    }
+
+    /// Sets the time by which the user property `timestamp` of the next messages is judged, microseconds since the Unix epoch.
+    pub const fn set_cluster_time(&mut self, time_us: u64) {
+        self.cluster_time_us = time_us;
+    }
+
+    /// Whether the client has identified itself as a bridge of MQTT 3.1.1.
+    #[must_use]
+    pub const fn is_bridge(&self) -> bool {
+        self.client.is_bridge
     }
 
     /// The protocol version for encoding [`Effect::Send`]. 3.1.1 until CONNECT sets it.

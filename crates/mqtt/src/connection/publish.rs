@@ -361,11 +361,11 @@ fn write(topic: TopicName, publish: &Publish, publisher: Bytes, properties: Writ
             publisher,
             timestamp_us,
             expiry_s,
-            never_expires: false,
+            never_expires: never_expires && expiry_s.is_none(),
             condition,
             qos,
         })
-    })
+    }
 }
 
 /// The event of a PUBLISH without retain: `timestamp` and `if-…` belong to its publisher [MQTT-3.3.1-8].

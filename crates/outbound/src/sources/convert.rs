@@ -123,7 +123,7 @@ impl Converter<'_> {
                 (written.map_err(|error| error.to_string())?, time_us)
             }
             // Its timestamp counts as that of any client. A condition would name a revision of another system.
-            None => match control::of_write(metadata, self.foreign_names()) {
+            None => match control::of_write(metadata, self.foreign_names(), self.node.log_time_us()) {
                 Ok(write) if is_value => (write.metadata, write.timestamp_us),
                 _ => (metadata.clone(), None),
             },
@@ -197,7 +197,7 @@ impl Converter<'_> {
 /// The properties of a message without the annotations of the other Banyan.
 fn as_published(publish: &Publish) -> Result<Metadata, MetadataError> {
     let is_added = |name: &str| match publish.retain {
-        true => name.starts_with("banyan-") || ANNOTATIONS.contains(&name),
+        true => name.starts_with("banyan-") && name != control::TIE || ANNOTATIONS.contains(&name),
         false => CURSOR_PROPERTIES.contains(&name) || name == USER_PROPERTY,
     };
     let properties = publish.metadata.user_properties();

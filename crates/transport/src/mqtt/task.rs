@@ -436,6 +436,7 @@ impl Task {
             let before = self.read.len();
             if before > 0 && self.wants_read() {
                 let now_ms = self.now_ms();
+                self.connection.set_cluster_time(self.service.now_us());
                 self.connection.on_bytes(&mut self.read, now_ms, &mut self.effects);
             }
             if self.effects.is_empty() {

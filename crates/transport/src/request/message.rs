@@ -43,9 +43,10 @@ pub(crate) fn translate(
     let WriteProperties {
         timestamp_us,
         condition,
+        never_expires,
         mut metadata,
     } = match message.retain {
-        true => of_write(message, names, &mut ignored)?,
+        true => of_write(message, names, requester.service.now_us(), &mut ignored)?,
         false => of_event(message, names, &mut ignored)?,
     };
     let in_properties = names.and_then(|_| control::take_write_id(&mut metadata));
@@ -77,7 +78,7 @@ pub(crate) fn translate(
             publisher,
             timestamp_us,
             expiry_s,
-            never_expires: message.never_expires,
+            never_expires: message.never_expires || never_expires && expiry_s.is_none(),
             condition,
             qos,
         }),
@@ -93,10 +94,11 @@ pub(crate) fn translate(
 pub(crate) fn write_properties(
     metadata: &Metadata,
     names: Option<ControlNames>,
+    now_us: u64,
 ) -> Result<WriteProperties, ControlError> {
     names.map_or_else(
         || Ok(plain(metadata.clone())),
-        |names| control::refuse_sequence(metadata).and_then(|()| control::of_write(metadata, names)),
+        |names| control::refuse_sequence(metadata).and_then(|()| control::of_write(metadata, names, now_us)),
     )
 }
 
@@ -104,6 +106,7 @@ fn plain(metadata: Metadata) -> WriteProperties {
     WriteProperties {
         timestamp_us: None,
         condition: Condition::None,
+        never_expires: false,
         metadata,
     }
 }
@@ -112,9 +115,10 @@ fn plain(metadata: Metadata) -> WriteProperties {
 fn of_write(
     message: &Publish,
     names: Option<ControlNames>,
+    now_us: u64,
     ignored: &mut Vec<&str>,
 ) -> Result<WriteProperties, Failure> {
-    let mut write = write_properties(&metadata(&message.properties)?, names)?;
+    let mut write = write_properties(&metadata(&message.properties)?, names, now_us)?;
     let conditions = [
         message.if_revision.map(Condition::Revision),
         message.if_absent.then_some(Condition::Absent),

@@ -64,8 +64,15 @@ impl Described {
         let WriteProperties {
             timestamp_us: in_properties_us,
             condition,
+            never_expires,
             mut metadata,
-        } = message::write_properties(metadata, names).map_err(invalid)?;
+        } = message::write_properties(metadata, names, http.service.now_us()).map_err(invalid)?;
+        if never_expires {
+            return Err(Failure::header(
+                "Banyan-User-Property",
+                "write the header Banyan-Expiry instead of banyan-expiry.",
+            ));
+        }
         let write_id = names.and_then(|_| control::take_write_id(&mut metadata));
         let in_headers = conditions::of_write(http, topic, request).await?;
         Ok(Self {
