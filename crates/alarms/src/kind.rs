@@ -64,6 +64,8 @@ pub enum AlarmKind {
     SourceGap,
     /// A sink, a group or a persistent session has lost messages in the last minutes.
     MessagesDropped,
+    /// Refused messages of MQTT 3.1.1 were acknowledged in the last minutes.
+    WritesDropped,
     /// A keep rule could not keep a message in the last minutes.
     NotKept,
     /// Another client keeps taking the client identifier of a source, or of a sink to a broker.
@@ -220,6 +222,14 @@ impl AlarmKind {
             MessagesDropped => {
                 "A sink, a group or a persistent session will never get some messages that match its filters. The cause says why: \
                  for example, they waited too long, or the session ended while they waited."
+            }
+            WritesDropped => {
+                "Clients of MQTT 3.1.1 send messages that the node refuses. It acknowledges and drops them, because these clients are \
+                 bridges, or were already disconnected for that in the last hour."
+            }
+            LateWrites => {
+                "These clients keep writing with older timestamps than the stored values. Their writes reach histories and sinks, but no \
+                 subscriber."
             }
             NotKept => {
                 "A keep rule has matched messages that it could not store. Their subscribers have received them, but the values are missing \

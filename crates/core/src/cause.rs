@@ -28,7 +28,7 @@ pub enum Cause {
     Unavailable = 9,
     /// The cluster has lost contact with its node.
     NodeLost = 10,
-    /// The node has not accepted its CONNECT.
+    /// The node has not accepted its CONNECT, or a message whose refusal MQTT 3.1.1 cannot report.
     Refused = 11,
     /// The TLS handshake has failed.
     Tls = 12,

@@ -61,6 +61,8 @@ kinds! {
     LOGIN_ANSWERS = 0x5A,
     /// Requests the subscriptions at a node that a keep rule would send commands again.
     LISTENERS = 0x5B,
+    /// A node announces that it has disconnected a client for a refused message.
+    CLOSING = 0x5C,
     /// Requests the status of a node, for alarms.
     VITALS = 0x60,
     /// A node announces that it stops, because its state differs from that of the others.

@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 use crate::Service;
 use crate::clients::connections::CONNECTIONS;
-use crate::clients::disconnects::DISCONNECTS;
+use crate::clients::disconnects::{CLOSING, DISCONNECTS};
 use crate::clients::issuer_keys::ISSUER_KEYS;
 use crate::clients::logins::{LOGIN_ANSWERS, PASSWORD_CHECKS, REFUSALS};
 use crate::cluster::drainer::DRAIN;
@@ -67,6 +67,12 @@ impl ServiceRequests {
             kinds::REFUSALS => self.ask(|service| {
                 REFUSALS.answer(body, async move |()| {
                     Ok(service.authenticator().rules().refusals().recent())
+                })
+            }),
+            kinds::CLOSING => self.ask(|service| {
+                CLOSING.answer(body, async move |client| {
+                    service.disconnects().recorder().record_closing(client);
+                    Ok(())
                 })
             }),
             kinds::DISCONNECTS => self.ask(|service| {

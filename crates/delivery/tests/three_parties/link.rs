@@ -160,7 +160,9 @@ impl Link {
                 let operation = Operation::Subscribe(Subscribe { subscriptions });
                 self.ask(cluster, operation, Asked::Subscribe(request));
             }
-            Effect::Unsubscribe { .. } | Effect::Renew(_) | Effect::Refused { .. } => panic!("no client does this"),
+            Effect::Unsubscribe { .. } | Effect::Renew(_) | Effect::Unreported(_) | Effect::Refused { .. } => {
+                panic!("no client does this")
+            }
             Effect::Acknowledged { packet_id, kind } => {
                 if let Some(driver) = &mut self.driver {
                     driver.acknowledge(packet_id, kind);

@@ -20,6 +20,9 @@ pub enum Effect {
     /// Encode the packet for [`Connection::version`](super::Connection::version) and send it, in order with everything
     /// that [`Connection::deliver`](super::Connection::deliver) encoded before.
     Send(Packet),
+    /// The next [`Send`](Self::Send) acknowledges a message that was refused for this reason, which 3.1.1 cannot report. The driver may
+    /// end the connection instead [MQTT-3.3.5-2 of 3.1.1], and must then send no further packet.
+    Unreported(String),
     /// CONNECT is acceptable. The driver assigns the session to this connection, which ends an older connection of the
     /// same client identifier [MQTT-3.1.4-3], and calls
     /// [`Connection::on_registered`](super::Connection::on_registered). The connection reads no further input until

@@ -9,7 +9,7 @@
 //! | timestamp too far ahead | 0x83 `timestamp-ahead: …` |
 //! | `banyan-write-id` of another message | 0x83 `write-id-reused: …` |
 //! | `banyan-sequence` of another message, or too low | 0x83 `sequence-reused: …`, `sequence-overtaken: …` |
-//! | the right is missing | 0x87 |
+//! | the right is missing | 0x87; for 3.1.1 the driver may close the connection |
 //! | no room | 0x97; for 3.1.1 none, and the connection is closed |
 //! | too late, unavailable, unknown | none: DISCONNECT 0x89 |
 //! | the session belongs to another connection | none: DISCONNECT 0x8E |

@@ -10,7 +10,7 @@ use super::acks::Answer;
 use super::effect::{Effect, ProposeResult, Token};
 use super::inbound::Stage;
 use super::outcome::PublishResult;
-use super::refused::RefusedMessages;
+use super::refused::{RefusedMessages, excerpt};
 use super::{Connection, properties};
 use crate::packet::{Ack, Packet, ProtocolVersion, Publish, QoS, UserProperties};
 use crate::reason::ReasonCode;
@@ -72,6 +72,10 @@ impl Connection {
                     .and_then(|alias| self.inbound_aliases.get(alias)?.as_ref().ok());
                 let topic = by_alias.map_or(&publish.topic, TopicName::as_bytes);
                 RefusedMessages::add(&mut self.refused_messages, topic, &detail);
+                let detail = match self.client.version {
+                    ProtocolVersion::V5 => detail,
+                    ProtocolVersion::V3 => format!("{}: {detail}", excerpt(topic)),
+                };
                 let Some(packet_id) = answer.packet_id() else {
                     self.counters.qos0_refused += 1;
                     return;
@@ -201,7 +205,11 @@ impl Connection {
     }
 
     pub(super) fn send_acks(&mut self, out: &mut Vec<Effect>) {
-        while let Some(packet) = self.acks.pop() {
+        while let Some(mut packet) = self.acks.pop() {
+            if let (ProtocolVersion::V3, Packet::PubAck(ack) | Packet::PubRec(ack)) = (self.client.version, &mut packet)
+            {
+                out.extend(ack.reason_string.take().map(Effect::Unreported));
+            }
             if let Packet::PubRec(ack) = &packet
                 && ack.reason.is_failure()
             {
@@ -315,9 +323,9 @@ impl Connection {
         }
     }
 
-    /// An acknowledgement with a reason code and text; for 3.1.1 only with the packet identifier.
+    /// An acknowledgement with a reason code and text. For 3.1.1, the text is that of [`Effect::Unreported`].
     fn refusal(&self, packet_id: u16, reason: ReasonCode, detail: String) -> Ack {
-        let reason_string = self.may_explain().then_some(detail);
+        let reason_string = (self.may_explain() || self.client.version == ProtocolVersion::V3).then_some(detail);
         Ack {
             packet_id,
             reason: self.for_version_5(reason),

@@ -64,10 +64,15 @@ pub struct RefusedMessages {
     pub count: u64,
 }
 
+/// The first [`TEXT_BYTES_MAX`] bytes of `topic`.
+pub(super) fn excerpt(topic: &[u8]) -> String {
+    String::from_utf8_lossy(topic.get(..TEXT_BYTES_MAX).unwrap_or(topic)).into_owned()
+}
+
 impl RefusedMessages {
     pub(super) fn add(refused: &mut Option<Box<Self>>, topic: &[u8], detail: &str) {
         let first = || Self {
-            topic: String::from_utf8_lossy(topic.get(..TEXT_BYTES_MAX).unwrap_or(topic)).into_owned(),
+            topic: excerpt(topic),
             detail: detail.to_owned(),
             count: 0,
         };

@@ -3,7 +3,7 @@
 use std::io;
 
 use banyan_core::cause::Cause;
-use banyan_core::command::{Disconnect, Operation};
+use banyan_core::command::{ASSIGNED_CLIENT_ID_PREFIX, Disconnect, Operation};
 use banyan_mqtt::connection::Ending;
 use banyan_mqtt::reason::ReasonCode;
 use banyan_service::clients::disconnects::End;
@@ -19,12 +19,48 @@ pub(super) struct Insight {
     pub(super) detail: Option<String>,
     /// The user that a refused client has claimed to be.
     pub(super) user: Option<String>,
+    /// Whether the connection ends in place of an acknowledgement, so that no later one may be sent.
+    is_cut: bool,
 }
 
 impl Task {
     /// The insight into the end that follows.
     pub(super) fn insight(&mut self) -> &mut Insight {
         self.insight.get_or_insert_default()
+    }
+
+    /// Whether the client must get no further packet.
+    pub(super) fn is_cut(&self) -> bool {
+        self.insight.as_ref().is_some_and(|insight| insight.is_cut)
+    }
+
+    /// Ends a connection of MQTT 3.1.1 whose message was refused for `reason`, or else reports that the message is dropped.
+    ///
+    /// A bridge stays connected, because it carries the messages of many clients, which would all wait behind the refused one.
+    pub(super) fn on_unreported(&mut self, reason: &str) {
+        let (disconnects, client_id) = (self.service.disconnects(), self.connection.qualified_client_id());
+        // A client that lets the node choose its identifier gets another one with each connection.
+        let identity = match self
+            .connection
+            .client_id()
+            .starts_with(ASSIGNED_CLIENT_ID_PREFIX.as_bytes())
+        {
+            true => format!("{:?} {}", self.access.user(), self.peer.canonical_address().ip()),
+            false => client_id.clone(),
+        };
+        if self.connection.is_bridge() || !disconnects.begin_closing(&identity) {
+            return disconnects.recorder().record_dropped(&client_id, reason);
+        }
+        *self.insight() = Insight {
+            cause: Some(Cause::Refused),
+            detail: Some(format!(
+                "a message was refused, which MQTT 3.1.1 cannot report: {reason}"
+            )),
+            user: None,
+            is_cut: true,
+        };
+        self.connection
+            .on_shutdown(ReasonCode::NotAuthorized, "", &mut self.effects);
     }
 
     /// The reason string for `closing`. Records its cause, if the reason code suggests another.

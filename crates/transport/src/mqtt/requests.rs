@@ -36,6 +36,8 @@ impl Task {
                 self.driver.rouse();
             }
             match effect {
+                Effect::Send(_) | Effect::Unreported(_) if self.is_cut() => {}
+                Effect::Unreported(detail) => self.on_unreported(&detail),
                 Effect::Send(packet) => codec::encode(&packet, self.connection.version(), &mut self.write.bytes),
                 Effect::Authenticated(authenticated) => self.connect(authenticated),
                 Effect::Renew(token) => self.renew(token),
@@ -141,6 +143,10 @@ impl Task {
     pub(super) fn on_outcome(&mut self, token: Token, reply: Reply) {
         self.events_after = None;
         self.deliver_unless_logged(token, &reply);
+        if matches!(reply, Ok(Outcome::Superseded { .. })) {
+            let client_id = self.connection.qualified_client_id();
+            self.service.disconnects().recorder().record_late(&client_id);
+        }
         let result = match reply {
             Err(ProposeError::Refused(Refused::Ended(ended))) => return self.end_access(ended),
             Err(ProposeError::Refused(refused)) => ProposeResult::Denied(refused.to_string()),

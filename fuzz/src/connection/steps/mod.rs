@@ -427,6 +427,7 @@ impl Driver {
                     assert!(!std::mem::replace(&mut self.registering, true));
                     assert!(!authenticated.client_id.is_empty());
                 }
+                Effect::Unreported(reason) => assert!(!reason.is_empty()),
                 Effect::Renew(_) => assert!(!std::mem::replace(&mut self.renewing, true)),
                 Effect::Propose { token, command } => {
                     let proposal = self.proposal(&command);

@@ -12,6 +12,8 @@
 //! | [`promise`] | the state at one revision R, then every change: under load, with overlaps, with slow readers |
 //! | [`resume`] | `since`, `marker`, `consistency`, expired snapshots |
 //! | [`conditions`] | `if-*`, timestamps, annotations |
+//! | [`timestamps`] | equal, missing and wrong times of devices |
+//! | [`unreported`] | refused messages of MQTT 3.1.1 |
 //! | [`control`] | names with `banyan-`; properties that subscribers never receive |
 //! | [`transactions`] | `$db/txn`, `banyan-write-id` |
 //! | [`views`] | `$view/…` |
@@ -43,6 +45,8 @@ mod sequence;
 mod slow;
 mod slow_disk;
 mod subscriptions;
+mod timestamps;
 mod transactions;
+mod unreported;
 mod views;
 mod where_property;

@@ -5,12 +5,13 @@ use std::time::Duration;
 use banyan_core::metadata::Metadata;
 use banyan_mqtt::packet::{QoS, SubAck, Will};
 use banyan_mqtt::reason::ReasonCode;
-use banyan_testing::client::{Client, ClientError, ConnectOptions, SubscribeOptions};
+use banyan_testing::client::{ANSWER_TIMEOUT, Client, ClientError, ConnectOptions, SubscribeOptions};
 use banyan_testing::packets::{event, state, topic_of};
+use banyan_testing::wait::until;
 use bytes::Bytes;
 use serde_json::json;
 
-use super::{ADMIN, By, Node, add_token, add_user, login, put, secured, set_role, with_login};
+use super::{ADMIN, By, Node, PASSWORD, add_token, add_user, get, login, put, secured, set_role, with_login};
 
 const SILENCE: Duration = Duration::from_millis(500);
 
@@ -199,4 +200,29 @@ fn names_with_wildcards_fill_no_placeholder() {
     admin.write("own/bob", "x");
     admin.write("own/ann", "x");
     ann.expect("own/ann", "x");
+}
+
+#[test]
+fn only_the_presence_of_passing_identifiers_expires() {
+    let node = secured();
+    add_user(&node, "app", &[]);
+    let pump = json!({ "password": PASSWORD, "client_ids": ["pump"] });
+    put(&node, ADMIN, "/v1/security/users/pump", &pump).ok();
+    let expires = |user, client_id, topic: &str| {
+        node.connect(&login(client_id, By::User(user))).disconnect();
+        until("the offline value", ANSWER_TIMEOUT, || {
+            let record = get(&node, ADMIN, &format!("/v1/topics/{topic}?view=record"))
+                .ok()
+                .json();
+            record
+                .to_string()
+                .contains("closed")
+                .then(|| record["expires_at"].is_number())
+        })
+    };
+    put(&node, ADMIN, "/v1/presence", &json!({ "topic": "presence/%c" })).ok();
+    assert!(expires("app", "tab-1", "presence/tab-1"));
+    assert!(!expires("pump", "pump", "presence/pump"));
+    put(&node, ADMIN, "/v1/presence", &json!({ "topic": "users/%u" })).ok();
+    assert!(!expires("app", "tab-2", "users/app"));
 }

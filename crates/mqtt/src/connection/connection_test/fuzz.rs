@@ -215,6 +215,7 @@ fn feed(bytes: &[u8], pieces: &[usize], is_replicated: bool) {
                         let result = SubscribeResult::Subscribed { revision: 1 };
                         connection.on_subscribed(request.token, result, &mut next);
                     }
+                    Effect::Unreported(reason) => assert!(!reason.is_empty()),
                     Effect::Renew(_) => connection.on_renewed(Ok(None), &mut next),
                     Effect::Send(packet) => encode(&packet, connection.version(), &mut BytesMut::new()),
                     Effect::Unsubscribe { token, .. } => {

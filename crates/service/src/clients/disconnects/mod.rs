@@ -1,8 +1,9 @@
 //! The cause of each MQTT connection that has ended, and of each failed attempt: in the log, as metrics, and for operators at any
-//! member.
+//! member. Also the alarms about clients that keep displacing each other, or whose writes keep failing unseen.
 
+mod closings;
 mod journal;
-mod takeovers;
+mod series;
 
 use std::cmp::Reverse;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -20,19 +21,25 @@ use banyan_runtime::clock::Clock;
 use banyan_runtime::metrics::Families;
 use banyan_runtime::metrics::sample::counter;
 use banyan_runtime::net::Peer;
+use banyan_runtime::tasks;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, MissedTickBehavior};
+use xxhash_rust::xxh3::xxh3_64;
 
+use self::closings::Closings;
 pub use self::journal::End;
 use self::journal::{Entry, Journal, Line};
-use self::takeovers::Takeovers;
+use self::series::Series;
 use crate::clients::selector::Selector;
 use crate::cluster::survey::survey;
 use crate::layers::Layers;
 
 pub(crate) const DISCONNECTS: Request<Search, Vec<Disconnect>> =
     Request::new(kinds::DISCONNECTS, Codec::JSON, Codec::JSON);
+
+/// Announces the hash of a client that was disconnected for a refused message.
+pub(crate) const CLOSING: Request<u64, ()> = Request::new(kinds::CLOSING, Codec::JSON, Codec::JSON);
 
 /// The disconnects that an operator wants to see.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -65,7 +72,10 @@ pub struct Recorder {
     node_id: u64,
     clock: Arc<dyn Clock>,
     journal: Mutex<Journal>,
-    takeovers: Mutex<Takeovers>,
+    takeovers: Mutex<Series>,
+    dropped_writes: Mutex<Series>,
+    late_writes: Mutex<Series>,
+    closings: Mutex<Closings>,
     counts: [AtomicU64; Cause::ALL.len()],
 }
 
@@ -83,7 +93,10 @@ impl Recorder {
             node_id,
             clock,
             journal: Mutex::default(),
-            takeovers: Mutex::default(),
+            takeovers: Mutex::new(Series::of_takeovers()),
+            dropped_writes: Mutex::new(Series::of_dropped_writes()),
+            late_writes: Mutex::new(Series::of_late_writes()),
+            closings: Mutex::default(),
             counts: Default::default(),
         }
     }
@@ -92,7 +105,7 @@ impl Recorder {
     pub fn record(&self, end: End) {
         self.counts[end.cause as usize].fetch_add(1, Ordering::Relaxed);
         if let (Cause::TakenOver, Some(client_id)) = (end.cause, &end.client_id) {
-            self.takeovers.lock().add(client_id, Instant::now());
+            self.takeovers.lock().add(client_id, "", Instant::now());
         }
         let line = self.journal.lock().add(end, self.clock.now_us(), Instant::now());
         if let Some(line) = &line {
@@ -113,7 +126,22 @@ impl Recorder {
         });
     }
 
-    /// Writes the log lines that had to wait, and raises the alarm about takeovers.
+    /// Records that a message of `client_id` was refused for `reason`, and acknowledged nevertheless.
+    pub fn record_dropped(&self, client_id: &str, reason: &str) {
+        self.dropped_writes.lock().add(client_id, reason, Instant::now());
+    }
+
+    /// Records that a write of `client_id` has lost by its timestamp.
+    pub fn record_late(&self, client_id: &str) {
+        self.late_writes.lock().add(client_id, "", Instant::now());
+    }
+
+    /// Records that the client with the hash `client` is disconnected for a refused message. Returns whether that is permitted.
+    pub(crate) fn record_closing(&self, client: u64) -> bool {
+        self.closings.lock().add(client, Instant::now())
+    }
+
+    /// Writes the log lines that had to wait, and raises the alarms.
     pub(crate) async fn keep_reporting(self: Arc<Self>, alarms: Alarms) -> ! {
         let mut tick = tokio::time::interval(Duration::from_secs(1));
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -126,8 +154,14 @@ impl Recorder {
             if count > 0 {
                 tracing::info!(count, "disconnects not logged; there are too many");
             }
-            let detail = self.takeovers.lock().check(now);
-            alarms.set(AlarmKind::Takeovers, self.node_id, detail);
+            for (kind, series) in [
+                (AlarmKind::Takeovers, &self.takeovers),
+                (AlarmKind::WritesDropped, &self.dropped_writes),
+                (AlarmKind::LateWrites, &self.late_writes),
+            ] {
+                let detail = series.lock().check(now);
+                alarms.set(kind, self.node_id, detail);
+            }
         }
     }
 
@@ -171,6 +205,30 @@ impl Disconnects {
     #[must_use]
     pub const fn recorder(&self) -> &Arc<Recorder> {
         &self.recorder
+    }
+
+    /// Returns whether the client with `identity` may be disconnected for a refused message. If so, no member does that again for an
+    /// hour.
+    #[must_use]
+    pub fn begin_closing(&self, identity: &str) -> bool {
+        let client = xxh3_64(identity.as_bytes());
+        if !self.recorder.record_closing(client) {
+            return false;
+        }
+        let (replica, peers) = (Arc::clone(&self.replica), self.peers.clone());
+        // A member that misses this closes the client once more.
+        tasks::spawn(async move {
+            survey(
+                &replica,
+                &peers,
+                || CLOSING,
+                &client,
+                |_| true,
+                || std::future::ready(()),
+            )
+            .await;
+        });
+        true
     }
 
     /// Searches at all members.

@@ -187,6 +187,7 @@ impl World {
                     self.carry_out(out);
                     self.read();
                 }
+                Effect::Unreported(reason) => assert!(!reason.is_empty()),
                 Effect::Renew(_) => {
                     let mut out = Vec::new();
                     self.connection.on_renewed(Ok(None), &mut out);
