@@ -325,6 +325,9 @@ pub const GROUP_WINDOW_MAX: u16 = 4_096;
 /// A message of a group is sent alone once this many of its deliveries have failed.
 pub const GROUP_SUSPECT_DELIVERIES: u32 = 2;
 
+/// A group without a limit of deliveries gives up a message once members have reported its failure this many times.
+pub const GROUP_REPORTED_FAILURES_MAX: u8 = 5;
+
 /// The pause after the first failure of a message that was sent alone, microseconds. Each further failure doubles it.
 pub const GROUP_PAUSE_MIN_US: u64 = 1_000_000;
 

@@ -125,6 +125,8 @@ impl GroupBook {
 pub struct Retry {
     /// Their number.
     pub deliveries: u32,
+    /// The number of those whose failure a member has reported.
+    pub reported: u8,
     /// While the message pauses: the log time at which it is assigned again, microseconds.
     pub due_us: Option<u64>,
 }
@@ -136,6 +138,7 @@ impl Retry {
         [
             &self.deliveries.to_be_bytes()[..],
             &self.due_us.unwrap_or(0).to_be_bytes(),
+            Some(self.reported).filter(|count| *count > 0).as_slice(),
         ]
         .concat()
         .into()
@@ -147,8 +150,9 @@ impl Retry {
     /// The row is malformed.
     pub fn parse(mut bytes: &[u8]) -> Result<Self, FormatError> {
         match (bytes.try_get_u32(), bytes.try_get_u64()) {
-            (Ok(deliveries), Ok(due_us)) if bytes.is_empty() => Ok(Self {
+            (Ok(deliveries), Ok(due_us)) if matches!(bytes, [] | [1..=u8::MAX]) => Ok(Self {
                 deliveries,
+                reported: bytes.first().copied().unwrap_or(0),
                 due_us: Some(due_us).filter(|due_us| *due_us > 0),
             }),
             _ => Err(malformed("has a malformed count of deliveries")),

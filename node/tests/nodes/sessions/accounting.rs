@@ -166,3 +166,31 @@ fn a_session_counts_the_messages_that_it_does_not_get() {
     await_alarm(&node, "a persistent session has lost messages (cause: too-large)", true);
     expect_silence(&mut device);
 }
+
+#[test]
+fn without_a_policy_the_fifth_reported_failure_makes_a_dead_letter() {
+    let (node, clock) = Node::with_clock();
+    let mut options = ConnectOptions::v5("w");
+    options.connect.user_properties.push(property("banyan-failures", "on"));
+    let mut failing = member(node.mqtt(), &options);
+    publish(&node, [job("bad")]);
+    for attempt in 1..=5 {
+        let failure = Ack {
+            packet_id: next_unacknowledged(&mut failing).packet_id.unwrap(),
+            reason: ReasonCode::UnspecifiedError,
+            ..Ack::default()
+        };
+        failing.send(&Packet::PubAck(failure)).unwrap();
+        if attempt < 5 {
+            group_once(&node, |group| {
+                group
+                    .oldest
+                    .as_ref()
+                    .is_some_and(|oldest| oldest.deliveries == attempt && oldest.holder.is_none())
+            });
+            clock.advance(&node, 1 << (attempt - 1));
+        }
+    }
+    group_once(&node, |group| group.counts == counts(0, 1, &[]));
+    assert_eq!(dead_letters(&node).len(), 1);
+}

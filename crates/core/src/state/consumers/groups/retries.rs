@@ -14,8 +14,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::dead_letter::{Failure, LetterCause};
+use crate::feature::LIMITS_FAILURES;
 use crate::keyspace::group::{Retry, retry_key};
-use crate::limits::{GROUP_PAUSE_MAX_US, GROUP_PAUSE_MIN_US, GROUP_SUSPECT_DELIVERIES};
+use crate::limits::{GROUP_PAUSE_MAX_US, GROUP_PAUSE_MIN_US, GROUP_REPORTED_FAILURES_MAX, GROUP_SUSPECT_DELIVERIES};
 use crate::position::MessagePosition;
 use crate::state::consumers::Consumers;
 use crate::state::former::{HAS_GROUP_POLICIES, SENDS_UNRECORDED};
@@ -84,6 +85,13 @@ impl Group {
         limit.is_some_and(|limit| deliveries >= limit.get())
     }
 
+    /// Whether a further report of a failure gives up the message at `position`, because no policy limits its deliveries. Crashes do not
+    /// count: any other message may have caused them.
+    fn is_last_report(&self, position: MessagePosition) -> bool {
+        let has_limit = self.policy().is_some_and(|policy| policy.max_deliveries.is_some());
+        !has_limit && self.retry_of(position).reported >= GROUP_REPORTED_FAILURES_MAX - 1
+    }
+
     /// A message whose pause has ended at `now_us`, or began before log time was set back.
     fn pause_ending(&self, now_us: u64) -> Option<MessagePosition> {
         let first = self.paused.get_min().filter(|(due_us, _)| *due_us <= now_us);
@@ -136,7 +144,10 @@ impl Consumers {
         let Some(group) = self.groups.get(text) else {
             return false;
         };
-        let deliveries = group.retry_of(position).deliveries.saturating_add(1);
+        let former = group.retry_of(position);
+        let deliveries = former.deliveries.saturating_add(1);
+        let is_reported = blame == Blame::Certain && rows.level() >= LIMITS_FAILURES;
+        let reported = former.reported.saturating_add(is_reported.into());
         let without_pause = if blame == Blame::Certain {
             0
         } else {
@@ -151,7 +162,16 @@ impl Consumers {
             };
             rows.log_time_us().saturating_add(pause_us).max(1)
         });
-        self.set_retry(rows, text, position, Some(Retry { deliveries, due_us }));
+        self.set_retry(
+            rows,
+            text,
+            position,
+            Some(Retry {
+                deliveries,
+                reported,
+                due_us,
+            }),
+        );
         due_us.is_some()
     }
 
@@ -266,7 +286,8 @@ impl Writer<'_> {
             error: error.to_owned(),
             deliveries,
         };
-        if !(group.is_exhausted(deliveries) && self.give_up_for_group(text, position, &failure, applied)?.is_some()) {
+        let is_last = group.is_exhausted(deliveries) || group.is_last_report(position);
+        if !(is_last && self.give_up_for_group(text, position, &failure, applied)?.is_some()) {
             self.consumers.hold(position);
             self.consumers.count_failure(self.rows, text, position, Blame::Certain);
             self.consumers.touch_group(text);
@@ -281,17 +302,10 @@ impl Writer<'_> {
                 && let Some(group) = self.consumers.groups.get(&text)
                 && let Some(position) = group.pause_ending(self.rows.log_time_us())
             {
-                let deliveries = group.retry_of(position).deliveries;
+                let retry @ Retry { deliveries, .. } = group.retry_of(position);
                 let is_exhausted = group.is_exhausted(deliveries);
-                self.consumers.set_retry(
-                    self.rows,
-                    &text,
-                    position,
-                    Some(Retry {
-                        deliveries,
-                        due_us: None,
-                    }),
-                );
+                self.consumers
+                    .set_retry(self.rows, &text, position, Some(Retry { due_us: None, ..retry }));
                 self.consumers.put_returned(self.rows, &text, position);
                 let failure = Failure {
                     cause: LetterCause::Unacknowledged,
