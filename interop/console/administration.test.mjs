@@ -270,7 +270,7 @@ test('the form of a sink keeps every setting, and changes each', async (context)
     await see(dialog(page), advice)
   }
   await dialog(page).getByLabel('one item in each request').uncheck()
-  await dialog(page).getByLabel('marked as late').uncheck()
+  await dialog(page).getByLabel('Writes with an older timestamp').selectOption('')
   await save(page, { Headers: 'x-key:\nx-new: c:d', 'Items of a batch': '7', 'Topic of dead letters': '' })
   await stored({ batch_items: 7, single: undefined, send_late: undefined, dead_letters: undefined })
   const { headers } = hook.requests.at(-1)

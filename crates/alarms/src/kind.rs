@@ -4,10 +4,10 @@ use strum::{VariantArray, VariantNames};
 
 use self::AlarmKind::{
     AlertBehind, ClockSkew, Damaged, DeadLetters, DiskSlow, DiskSpace, Divergence, Expiring, GroupStuck, HistoryShort,
-    InsecurePeers, Lagging, LinkDisplaced, LinkLoop, LoginDefault, LoginService, MembersDiffer, MessagesDropped,
-    Misspelled, NetworkSlow, NoQuorum, NotKept, OtherCluster, PausedByRestore, Repaired, RulesUnenforced, RunningOut,
-    SettingsDiffer, SinkBehind, SinkGap, SinkProxy, SourceFailing, SourceGap, SyncFailing, Takeovers, TimeAhead,
-    Unreachable, ViewBehind, WritesRefused,
+    InsecurePeers, Lagging, LateWrites, LinkDisplaced, LinkLoop, LoginDefault, LoginService, MembersDiffer,
+    MessagesDropped, Misspelled, NetworkSlow, NoQuorum, NotKept, OtherCluster, PausedByRestore, Repaired,
+    RulesUnenforced, RunningOut, SettingsDiffer, SinkBehind, SinkGap, SinkProxy, SourceFailing, SourceGap, SyncFailing,
+    Takeovers, TimeAhead, Unreachable, ViewBehind, WritesDropped, WritesRefused,
 };
 
 /// A kind of alarm, ordered by severity, the most severe first.
@@ -94,6 +94,8 @@ pub enum AlarmKind {
     HistoryShort,
     /// A sync job waits after an error.
     SyncFailing,
+    /// The writes of a client keep losing by their timestamps.
+    LateWrites,
 }
 
 impl AlarmKind {
@@ -105,7 +107,10 @@ impl AlarmKind {
     /// are in neither the metric nor the topics of alarms. `banyan_api::cluster::Alarm::is_also_notice` has the notices that are in them.
     #[must_use]
     pub const fn is_notice(self) -> bool {
-        matches!(self, PausedByRestore | Repaired | HistoryShort | SyncFailing)
+        matches!(
+            self,
+            PausedByRestore | Repaired | HistoryShort | SyncFailing | LateWrites
+        )
     }
 
     /// The stable name of the kind.
@@ -393,6 +398,14 @@ impl AlarmKind {
             MessagesDropped => {
                 "Find the consumer in the node's log, and see its numbers with banyanctl sink show, group show or session show. \
                  docs/operate/delivery-counts.md has the remedy for each cause. The notice clears by itself five minutes after the last drop."
+            }
+            WritesDropped => {
+                "See banyanctl security refusals, and give the client the right, or correct its topic. The alarm clears by itself five \
+                 minutes after the last such message."
+            }
+            LateWrites => {
+                "Correct the clock of the client, unless it uploads earlier readings. The notice clears by itself 15 minutes after the \
+                 last such write."
             }
             NotKept => {
                 "banyanctl keep list shows the causes and the last topic. Correct the rule or the device, skip such topics, or raise the \

@@ -37,9 +37,9 @@ pub struct SinkSettings {
     pub dead_letters: Option<String>,
     /// Whether the sink also sends writes whose timestamp is older than that of the current value. It marks them as `late`.
     ///
-    /// Otherwise they are counted as dropped.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub send_late: bool,
+    /// By default a table or a webhook gets them, and a broker does not. Those that are not sent are counted as dropped.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub send_late: Option<bool>,
     /// The largest number of items in a batch, from 1 to 500. The default is 500.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub batch_items: Option<NonZeroU16>,
@@ -278,6 +278,13 @@ pub enum SinkItemContent {
 }
 
 impl SinkSettings {
+    /// Whether it sends late writes. The subscribers of a broker would take one for the latest value, so a broker gets them only on request.
+    #[must_use]
+    pub fn sends_late(&self) -> bool {
+        let is_broker = self.to.get(..4).is_some_and(|start| start.eq_ignore_ascii_case("mqtt"));
+        self.mode == SinkMode::Messages && self.send_late.unwrap_or(!is_broker)
+    }
+
     /// Whether the target is a webhook without TLS.
     #[must_use]
     pub fn is_plain_webhook(&self) -> bool {

@@ -14,6 +14,7 @@ import { describeLink, linkFields, linkOf } from './links.js'
 const ADMIN = { ...WRITES, 'data-needs': 'admin' }
 const TONES = /** @type {const} */ ({ running: 'good', waiting: 'warn', paused: 'plain', done: 'plain' })
 const MODES = { messages: 'Every message', state: 'The latest values' }
+const LATE_WRITES = { '': 'Send them, except to a broker', true: 'Send them, marked as late', false: 'Drop them' }
 const ROUTES = { direct: 'direct', proxy: 'through the proxy' }
 const CREDENTIALS = { secret: 'Key of signatures', token: 'Bearer token', password: 'Password' }
 /** The size of a batch unless a sink has its own. */
@@ -82,7 +83,7 @@ const optionsOf = ({ single, batch_items, send_late, skip_refused, dead_letters,
     describeLink(mqtt),
     single && 'one item in each request',
     batch_items && `batches of up to ${format.counted(batch_items, 'item')}`,
-    send_late && 'sends late writes',
+    send_late !== undefined && (send_late ? 'sends late writes' : 'omits late writes'),
     skip_refused && 'skips refused items',
     dead_letters && `dead letters beneath ${dead_letters}`,
   ]
@@ -156,7 +157,8 @@ function edit(sink) {
       field('Topic of dead letters', 'dead_letters', sink?.dead_letters, LETTERS_FIELD),
     ),
     checkbox('Send a webhook one item in each request, as an object', 'single', sink?.single),
-    sink?.mode !== 'state' && checkbox('Also send writes with an older timestamp, marked as late', 'send_late', sink?.send_late),
+    sink?.mode !== 'state' &&
+      field('Writes with an older timestamp', 'send_late', String(sink?.send_late ?? ''), { options: LATE_WRITES }),
     field('Headers', 'headers', headers.join('\n'), {
       rows: 2,
       class: 'mono',
@@ -172,7 +174,7 @@ function edit(sink) {
       hint: 'As PEM. They replace those that the node trusts.',
     }),
   ]
-  const isSet = sink?.batch_items || sink?.dead_letters || sink?.single || sink?.send_late || sink?.ca
+  const isSet = sink?.batch_items || sink?.dead_letters || sink?.single || sink?.send_late !== undefined || sink?.ca
   const hasMore = headers.length || isSet || sink?.route === 'proxy'
   const fields = [
     beside(
@@ -230,7 +232,7 @@ function edit(sink) {
       skip_refused: Boolean(values.skip_refused),
       paused: present?.paused,
       dead_letters: values.dead_letters || undefined,
-      send_late: Boolean(values.send_late),
+      send_late: values.send_late ? values.send_late === 'true' : undefined,
       batch_items: values.batch_items ? Number(values.batch_items) : undefined,
       single: Boolean(values.single),
       headers: headersOf(values.headers),

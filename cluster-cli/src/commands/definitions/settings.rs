@@ -259,7 +259,11 @@ impl Settings for SinkSettings {
             "write 1 to 500, and not together with `single`",
         )?;
         let advice = "a late write is never the state of its topic; omit this key, or use the mode messages";
-        require("send_late", !self.send_late || self.mode != SinkMode::State, advice)?;
+        require(
+            "send_late",
+            self.send_late != Some(true) || self.mode != SinkMode::State,
+            advice,
+        )?;
         check_filters(&self.filters)
     }
 }

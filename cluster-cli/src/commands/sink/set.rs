@@ -59,9 +59,9 @@ pub(crate) struct Set {
     /// Write dead letters to TOPIC/sink:NAME/CURSOR [default: dead-letters]
     #[arg(long, value_name = "TOPIC")]
     dead_letters: Option<String>,
-    /// Also send writes that lose by their timestamp, marked as late
-    #[arg(long, conflicts_with = "state")]
-    send_late: bool,
+    /// Send writes that lose by their timestamp, marked as late [default: true, but false for a broker]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", conflicts_with = "state")]
+    send_late: Option<bool>,
     /// Send at most this many items at a time [default: 500]
     #[arg(long, value_name = "COUNT")]
     batch_items: Option<NonZeroU16>,

@@ -88,7 +88,7 @@ fn late_writes_are_counted_or_sent_as_late() {
     let (node, hook) = (Node::start(), Hook::start());
     let older =
         || (0..50).map(|number| with_properties(value("a/1", number.to_string()), &[("timestamp", "1700000000")]));
-    add(&node, &hook, "");
+    add(&node, &hook, "--send-late=false");
     publish(&node, [value("a/1", "now")].into_iter().chain(older()));
     await_counts(&node, 1, 0, &[("late", 50)]);
     await_alarm(&node, "the sink s has lost messages (cause: late)", true);
@@ -99,7 +99,7 @@ fn late_writes_are_counted_or_sent_as_late() {
             .contains("banyan_sink_dropped_total{cause=\"late\",sink=\"s\"} 50")
     );
 
-    add(&node, &hook, "--send-late");
+    add(&node, &hook, "");
     publish(&node, older());
     let items = hook.take_through("payload", "49");
     assert!(items.len() == 51 && items[0]["late"].is_null());

@@ -6,6 +6,7 @@ use super::Consumers;
 use super::retention::{Interest, Wants, is_waiting};
 use crate::command::{ChangeSink, JobChange, SinkHold};
 use crate::delivery_outcome::{ConsumerKind, DeliveryCounters, DeliveryOutcome, DropCause};
+use crate::json::Json;
 use crate::keyspace::DefinitionKind;
 use crate::keyspace::backlog::BacklogName;
 use crate::keyspace::job::{Sink, SinkQueue, own_backlog, sink_secret_key};
@@ -67,6 +68,23 @@ impl Consumers {
                 ..sink
             };
             self.store_sink(rows, name, Some(unmarked));
+        }
+    }
+
+    /// Lets the stored tables and webhooks send late writes, unless their settings exclude that.
+    pub(in crate::state) fn begin_sending_late(&mut self, rows: &mut Rows) {
+        for (name, mut sink) in self.sinks.clone() {
+            let Some(definition) = Json::parse(&sink.definition) else {
+                continue;
+            };
+            let to = definition.text_at(&["settings", "to"]).unwrap_or_default();
+            let is_broker = to.to_ascii_lowercase().starts_with("\"mqtt");
+            // A sink of the latest values has no queue.
+            if !is_broker && !sink.input.filters.is_empty() && definition.text_at(&["settings", "send_late"]).is_none()
+            {
+                sink.input.sends_late = true;
+                self.store_sink(rows, name, Some(sink));
+            }
         }
     }
 

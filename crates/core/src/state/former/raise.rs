@@ -1,7 +1,7 @@
 //! The migrations of a state whose feature level rises.
 
 use super::{CHANGES_MEANINGS, MARKS_KEPT_VALUES, MARKS_MEANINGS, TELLS_COPIES_APART};
-use crate::feature::{COUNTS_DOCUMENTS, DROPS_MARKS, FeatureLevel, HAS_EXPLICIT_RULES};
+use crate::feature::{COUNTS_DOCUMENTS, DROPS_MARKS, FeatureLevel, HAS_EXPLICIT_RULES, SENDS_LATE_WRITES};
 use crate::state::{ApplyError, State};
 
 impl State {
@@ -34,6 +34,9 @@ impl State {
             self.consumers.drop_marks_of_policies(&mut self.rows)?;
             self.consumers.drop_marks_of_sinks(&mut self.rows);
             self.jobs.drop_marks_of_jobs(&mut self.rows);
+        }
+        if has_reached(SENDS_LATE_WRITES) {
+            self.consumers.begin_sending_late(&mut self.rows);
         }
         Ok(())
     }

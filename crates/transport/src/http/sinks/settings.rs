@@ -130,7 +130,7 @@ impl Proposal {
         };
         Ok(Self {
             change: ChangeSink {
-                sends_late: definition.settings.send_late,
+                sends_late: definition.settings.sends_late(),
                 ..ChangeSink::new(job, hold)
             },
             target: target.map_err(|advice| Failure::body(format!("{advice}.")))?,
@@ -164,7 +164,7 @@ fn check_options(http: &Caller, name: &str, settings: &SinkSettings) -> Result<(
         return Err(Failure::body(PROXY_NEEDS_PLAIN_HTTP));
     }
     refuse_key_in("ca", settings.ca.as_ref())?;
-    if settings.send_late && settings.mode == SinkMode::State {
+    if settings.send_late == Some(true) && settings.mode == SinkMode::State {
         return Err(Failure::body(
             "send_late: a late write is never the state of its topic; omit it, or use the mode messages.",
         ));
