@@ -33,11 +33,12 @@ enum Answer {
 }
 
 /// The answers that do not tell whether the broker refuses everything.
-const UNCLEAR: [Answer; 7] = [
+const UNCLEAR: [Answer; 8] = [
     Answer::PubAck(0x87),
     Answer::PubAck(0xF3),
     Answer::Disconnect(0x87),
     Answer::Disconnect(0x80),
+    Answer::Disconnect(0x97),
     Answer::Disconnect(0xF3),
     Answer::Close,
     Answer::Ignore,

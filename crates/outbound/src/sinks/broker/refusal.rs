@@ -53,6 +53,8 @@ const fn is_passing(reason: ReasonCode) -> bool {
 /// How the broker has ended `session`, if a message may be the cause.
 pub(super) fn cause_of_end(session: &Session, flight: &Flight<'_>) -> Option<Cause> {
     match session.disconnect {
+        // AWS IoT reports a message above its limit this way. A real quota refuses the witness too.
+        Some(reason @ ReasonCode::QuotaExceeded) => Some(Cause::Code(reason)),
         Some(reason) => (!is_passing(reason)).then_some(Cause::Code(reason)),
         None if session.end == Some(End::Closed) => Some(Cause::Closed),
         // Banyan answers each message, unless it has no quorum.
