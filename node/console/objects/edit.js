@@ -69,8 +69,7 @@ export function cellEditor(row, path, model, close) {
   async function showTarget() {
     const { topic } = await locate()
     const record = await getRecord(topic)
-    const warning = record?.conflicts && ' It is a synced document: saving removes its attachments, if it has any.'
-    render(target, record ? 'Changes the topic ' : 'Creates the topic ', h('span', 'mono', topic), '.', warning)
+    render(target, record ? 'Changes the topic ' : 'Creates the topic ', h('span', 'mono', topic), '.')
   }
 
   const element = form('editor', fields, [submit('Save', WRITES), button('Cancel', close)], save)

@@ -228,9 +228,7 @@ function askForValue(title, fields, shown, fixedTopic) {
 /** @param {string} topic */
 export async function edit(topic) {
   const record = await getRecord(topic)
-  const warning =
-    record?.conflicts && h('p', 'note warn', 'This topic is a synced document. Saving removes its attachments, if it has any.')
-  askForValue(`Edit ${topic}`, [warning, messageFields(record, true)], record, topic)
+  askForValue(`Edit ${topic}`, [messageFields(record, true)], record, topic)
 }
 
 /** @param {string} parent */

@@ -3,6 +3,7 @@
 use super::SyncState;
 use super::draft::{Draft, leaf_content, open_draft};
 use crate::command::IncomingRev;
+use crate::feature::KEEPS_ATTACHMENTS;
 use crate::keyspace::TopicRecord;
 use crate::keyspace::sync::{Document, Subtree, Table};
 use crate::keyspace::topic::topic_of_stored;
@@ -176,11 +177,15 @@ fn add_value(rows: &mut Rows, draft: &mut Draft, record: &TopicRecord) -> Result
     rows.add_read_bytes(record.as_bytes().len());
     let mut content = Content::of_record(record);
     if let Some(winner) = draft.live_winner() {
-        // The topic was deleted in between, which ends all branches.
-        if record.created_revision() > draft.document.stands_for {
+        let was_deleted = record.created_revision() > draft.document.stands_for;
+        if was_deleted {
             draft.document.tree.close_all_but(&winner);
         }
         let former = leaf_content(rows, draft, &winner)?;
+        // Writers of topics cannot see attachments, so only a deletion removes them.
+        if !was_deleted && rows.level() >= KEEPS_ATTACHMENTS {
+            content.attachments.clone_from(&former.attachments);
+        }
         if !draft.document.is_rolled_back(&draft.database) && former == content {
             return Ok(());
         }

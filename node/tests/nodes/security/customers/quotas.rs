@@ -175,3 +175,18 @@ fn local_documents_count_but_a_full_quota_admits_checkpoints() {
     shared.command("sync delete b");
     assert_eq!(used_bytes(&shared), 0);
 }
+
+#[test]
+fn attachments_outlast_a_patch_and_a_write_but_no_deletion() {
+    let shared = with_database("1M");
+    shared.ask(B, "PUT", "/couch/b/d", &attached(1, &[1])).ok();
+    for (command, member) in [(r#"patch b/d {"a":1}"#, "a"), (r#"put b/d {"b":1}"#, "b")] {
+        shared.command(command);
+        assert_eq!(shared.get("/couch/b/d")[member], 1);
+        assert_eq!(shared.ask(B, "GET", "/couch/b/d/0", &Value::Null).status, 200);
+    }
+    shared.command("quota delete b");
+    shared.command("delete b/d");
+    shared.command(r#"put b/d {"c":1}"#);
+    assert_eq!(shared.ask(B, "GET", "/couch/b/d/0", &Value::Null).status, 404);
+}
