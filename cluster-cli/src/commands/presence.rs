@@ -17,7 +17,7 @@ pub(crate) enum Commands {
         /// The topic of a client; the level %c stands for its identifier, %u for its user, and %{NAME} for an attribute
         #[arg(default_value = "presence/%c")]
         topic: String,
-        /// Delete the topic of a disconnected client after this time
+        /// Delete the topic of a disconnected client after this time, if it has an identifier that the client has chosen freely
         #[arg(long, value_name = "TIME", default_value = "1d", value_parser = times::seconds)]
         keep: u64,
     },

@@ -12,7 +12,8 @@ pub struct PresenceSettings {
     ///
     /// Only `%{tenant}` can be the first level.
     pub topic: String,
-    /// The time after which the presence topic of a disconnected client expires.
+    /// The time after which the presence topic of a disconnected client expires, if it has an identifier that the client has chosen
+    /// freely.
     ///
     /// In seconds.
     #[serde(default = "one_day")]

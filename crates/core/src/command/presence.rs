@@ -23,7 +23,7 @@ pub struct Presence {
     /// A [template](Self::is_template). `%c` stands for the client identifier; for a client of a tenant it becomes two levels, the first
     /// of which is the tenant. `%u` and `%{NAME}` are as in access rules.
     pub topic: TopicName,
-    /// Seconds after which the value of a disconnected client expires.
+    /// Seconds after which the value of a disconnected client expires, if its topic has an identifier that it has chosen freely.
     pub keep_s: u32,
 }
 
@@ -54,6 +54,11 @@ impl Presence {
     #[must_use]
     pub fn is_by_user(&self) -> bool {
         self.topic.levels().any(|level| level != "%c" && level.contains('%'))
+    }
+
+    /// Whether the topic depends on the client identifier.
+    pub(crate) fn is_by_client(&self) -> bool {
+        self.topic.levels().any(|level| level == "%c")
     }
 
     /// A filter for its topics.

@@ -14,7 +14,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::cause::Cause;
 use crate::command::{Condition, Delete, Presence, Put, SecurityChange, SetPresence, is_of_library};
 use crate::counter;
-use crate::feature::{CANCELS_PENDING, FeatureLevel};
+use crate::feature::{CANCELS_PENDING, FeatureLevel, KEEPS_PRESENCE};
 use crate::keyspace::Session;
 use crate::keyspace::presence::{PRESENCE_KEY, PresenceRow, PresenceTopic, encode_count, parse_count};
 use crate::limits::SESSION_CHUNK_MAX;
@@ -43,6 +43,14 @@ pub(super) enum Attendance<'a> {
     Lost(Option<Cause>),
     /// Ended after its user was deleted. Its topic may have been deleted too, and is not created again.
     Removed,
+}
+
+/// The client whose topic is written.
+#[derive(Clone, Copy)]
+struct Client<'a> {
+    id: &'a Bytes,
+    /// Whether its credential prescribes that identifier. Matters only when its connection ends.
+    is_fixed: bool,
 }
 
 impl Attendance<'_> {
@@ -213,7 +221,16 @@ impl Writer<'_> {
             true => Attendance::Removed,
             false => ended,
         };
-        self.announce(&session.client_id, attendance, applied)
+        let name = Qualified::of_bytes(&session.client_id).name;
+        let is_fixed = session
+            .credential
+            .as_ref()
+            .is_some_and(|own| self.access.directory().names_client(own, name));
+        let client = Client {
+            id: &session.client_id,
+            is_fixed,
+        };
+        self.announce_client(client, attendance, applied)
     }
 
     /// Writes the topic of a client, with the client as the publisher.
@@ -223,9 +240,26 @@ impl Writer<'_> {
         attendance: Attendance<'_>,
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
+        self.announce_client(
+            Client {
+                id: client_id,
+                is_fixed: false,
+            },
+            attendance,
+            applied,
+        )
+    }
+
+    fn announce_client(
+        &mut self,
+        client: Client<'_>,
+        attendance: Attendance<'_>,
+        applied: &mut Applied,
+    ) -> Result<(), ApplyError> {
         if self.consumers.presence.setting.is_none() && self.consumers.presence.former.is_none() {
             return Ok(());
         }
+        let client_id = client.id;
         let (row, nobody) = (Arc::clone(&self.consumers.presence), Subject::default());
         let by_client = |setting: &Option<Presence>| setting.as_ref()?.topic_of(client_id, &nobody);
         let is_left_out = self.rows.level() >= PLACES_PRESENCE && is_of_library(client_id);
@@ -248,12 +282,12 @@ impl Writer<'_> {
                 }
                 _ => None,
             };
-            self.move_to(place, client_id, attendance, applied)?;
+            self.move_to(place, client, attendance, applied)?;
         }
         if let Some(topic) = by_client(&row.setting)
             && (!is_left_out || has_value(self, &topic)?)
         {
-            self.show(topic, client_id, attendance, applied)?;
+            self.show(topic, client, attendance, applied)?;
         }
         Ok(())
     }
@@ -262,10 +296,11 @@ impl Writer<'_> {
     fn move_to(
         &mut self,
         place: Option<PresenceTopic>,
-        client_id: &Bytes,
+        client: Client<'_>,
         attendance: Attendance<'_>,
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
+        let client_id = client.id;
         let former = place_of(self.rows, client_id)?;
         if former != place {
             let [old, new] = [&former, &place].map(|place| place.as_ref().map(PresenceTopic::encode));
@@ -282,31 +317,36 @@ impl Writer<'_> {
                     ended => ended,
                 };
                 match self.consumers.is_current(&former) {
-                    true => self.show(former.topic, client_id, ended, applied)?,
+                    true => self.show(former.topic, client, ended, applied)?,
                     false => self.withdraw(former.topic, client_id, applied)?,
                 }
             }
         }
-        place.map_or(Ok(()), |place| self.show(place.topic, client_id, attendance, applied))
+        place.map_or(Ok(()), |place| self.show(place.topic, client, attendance, applied))
     }
 
     fn show(
         &mut self,
         topic: TopicName,
-        client_id: &Bytes,
+        client: Client<'_>,
         attendance: Attendance<'_>,
         applied: &mut Applied,
     ) -> Result<(), ApplyError> {
         let is_online = matches!(attendance, Attendance::Online { .. });
-        let keep_s = self.consumers.presence.setting.as_ref().map(|setting| setting.keep_s);
+        let setting = self.consumers.presence.setting.as_ref();
+        // Only identifiers that clients choose freely make ever new topics. The topic of a removed user has no reason to stay.
+        let is_lasting = self.rows.level() >= KEEPS_PRESENCE
+            && !matches!(attendance, Attendance::Removed)
+            && (client.is_fixed || setting.is_some_and(|setting| !setting.is_by_client()));
+        let never_expires = is_online || is_lasting;
         let put = Put {
             topic,
             payload: attendance.payload(self.rows.level()),
             metadata: Metadata::of_json(),
-            publisher: client_id.clone(),
+            publisher: client.id.clone(),
             timestamp_us: None,
-            expiry_s: keep_s.filter(|_| !is_online),
-            never_expires: is_online,
+            expiry_s: setting.filter(|_| !never_expires).map(|setting| setting.keep_s),
+            never_expires,
             condition: match attendance {
                 Attendance::Removed => Condition::Present,
                 _ => Condition::None,
