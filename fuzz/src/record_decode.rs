@@ -61,7 +61,7 @@ fn check_record(stored: &Bytes) {
         payload: &payload,
     };
     // The user is either a part of the publisher, or stored beside it.
-    let encodings = [None, record.user()].map(|user| RecordFields { user, ..fields }.encode_marked(record.is_kept()));
+    let encodings = [None, record.user()].map(|user| RecordFields { user, ..fields }.encode_marked(record.mark()));
     assert!(encodings.contains(&record), "{record:?}");
 }
 

@@ -39,7 +39,7 @@ pub(crate) struct Set {
     name: String,
     /// The topics of the messages
     filter: String,
-    /// Leave these topics alone, such as those of commands; can be repeated
+    /// Leave these topics alone; can be repeated
     #[arg(long, value_name = "FILTER")]
     skip: Vec<String>,
     /// Leave the message as it is, and write a copy to this topic. A level may be %1, %2, … or %t of its topic, or %u, %c or %{NAME}
@@ -57,7 +57,10 @@ pub(crate) struct Set {
     /// With --to: delete the copy when its original is deleted, or gets an empty retained message
     #[arg(long, requires = "to", conflicts_with = "events")]
     follow_deletes: bool,
-    /// Do not ask if devices seem to subscribe to these topics
+    /// Send the values to every new subscription, as retained messages [default: as before, or false for a new rule]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    replay: Option<bool>,
+    /// With --replay: do not ask if devices seem to subscribe to these topics
     #[arg(long, short)]
     yes: bool,
 }
@@ -107,6 +110,7 @@ impl Set {
             events: self.events,
             expiry_s: self.expiry,
             follow_deletes: self.follow_deletes,
+            replay: self.replay,
         };
         let path = path(&self.name);
         let mut call = Call::get(&path);
@@ -165,6 +169,7 @@ fn print(keeps: &KeepList, output: &mut Output<'_>) -> Result<(), CliError> {
         let skip = settings.skip.iter().map(|skip| format!(", not {skip}"));
         let to = settings.to.iter().map(|to| format!(" at {to}"));
         let to = to.chain(settings.follow_deletes.then(|| ", deleted with originals".to_owned()));
+        let to = to.chain((settings.replay == Some(true)).then(|| ", replayed".to_owned()));
         let expiry = settings
             .expiry_s
             .map(|seconds| format!(" for {}", duration(seconds.get().into())));

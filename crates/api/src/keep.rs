@@ -35,6 +35,12 @@ pub struct KeepSettings {
     /// An empty retained message counts as a deletion.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub follow_deletes: bool,
+    /// Whether every new subscription gets the values that the rule has made, as retained messages.
+    ///
+    /// By default only those with `banyan-marker` or `banyan-since` do, so that no device repeats a command. If it is omitted, an existing
+    /// rule stays as it is. Copies at `to` are always replayed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replay: Option<bool>,
 }
 
 /// A rule, with the messages that it has matched since it was set.

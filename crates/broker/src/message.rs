@@ -4,7 +4,7 @@ use std::sync::OnceLock;
 
 use banyan_budget::{Budget, Reservation, SMALL_BYTES_MAX};
 use banyan_core::command::Event;
-use banyan_core::keyspace::TopicRecord;
+use banyan_core::keyspace::{Tombstone, TopicRecord};
 use banyan_core::metadata::Metadata;
 use banyan_core::position::MessagePosition;
 use banyan_core::state::{Assignment, Change, ChangeKind, DeleteCause};
@@ -22,6 +22,8 @@ pub const MARKER_TOPIC: &str = "$SYS/marker";
 enum Kind {
     /// A change of stored state: a record was written or deleted.
     State,
+    /// A [withheld](TopicRecord::is_withheld) value.
+    Withheld,
     /// The deletion of a value that a keep rule has left. Only clients that keep a copy get it: a device may take an empty message
     /// for a command.
     Withdrawal,
@@ -115,7 +117,11 @@ impl Message {
     #[must_use]
     pub fn of_record(topic: &TopicName, record: &TopicRecord, log_time_us: u64) -> Self {
         Self {
-            kind: Kind::State,
+            kind: if record.is_withheld() {
+                Kind::Withheld
+            } else {
+                Kind::State
+            },
             topic: topic.clone(),
             payload: record.payload(),
             metadata: record.metadata(),
@@ -137,17 +143,17 @@ impl Message {
 
     /// A deletion that a resuming subscriber missed, sent as an empty retained message.
     #[must_use]
-    pub fn of_tombstone(topic: &TopicName, position: MessagePosition, timestamp_us: u64) -> Self {
+    pub fn of_tombstone(topic: &TopicName, position: MessagePosition, tombstone: Option<&Tombstone>) -> Self {
         Self {
             kind: Kind::State,
             topic: topic.clone(),
             payload: Bytes::new(),
-            metadata: Metadata::default(),
+            metadata: tombstone.map(Tombstone::metadata).unwrap_or_default(),
             publisher: Bytes::new(),
             qos: QoS::AtLeastOnce,
             retain: true,
             position: Some(position),
-            timestamp_us: Some(timestamp_us),
+            timestamp_us: Some(tombstone.map_or(0, |tombstone| tombstone.timestamp_us)),
             expires_at_us: None,
             made_at_us: 0,
             templates: MessageTemplates::new(),
@@ -185,7 +191,7 @@ impl Message {
     #[must_use]
     pub fn detach(self) -> Self {
         let topic = self.topic.detach();
-        if self.kind == Kind::State && !self.payload.is_empty() {
+        if self.is_state() && !self.payload.is_empty() {
             return Self { topic, ..self };
         }
         Self {
@@ -206,7 +212,7 @@ impl Message {
     /// Whether it is a change of stored state, rather than an event.
     #[must_use]
     pub fn is_state(&self) -> bool {
-        matches!(self.kind, Kind::State | Kind::Withdrawal)
+        matches!(self.kind, Kind::State | Kind::Withheld | Kind::Withdrawal)
     }
 
     /// The same event, which the log could not take.
@@ -220,6 +226,12 @@ impl Message {
     #[must_use]
     pub fn is_for(&self, connection: &Connection) -> bool {
         self.kind != Kind::Unstored || !connection.is_link()
+    }
+
+    /// Whether `connection` gets it among the retained messages of a subscription.
+    #[must_use]
+    pub fn is_replayed_to(&self, connection: &Connection) -> bool {
+        self.kind != Kind::Withheld || connection.keeps_copy() || connection.is_link()
     }
 
     /// Topic of the message.

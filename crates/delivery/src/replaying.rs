@@ -56,7 +56,10 @@ impl Driver {
             }
             Next::Message(message, filter, reset) => {
                 let qos = message.qos().min(filter.qos);
-                if !connection.can_deliver(qos)
+                if !message.is_replayed_to(connection) && matches!(filter.from, ReplayFrom::Topics { .. }) {
+                    replay.advance();
+                    Collected::More
+                } else if !connection.can_deliver(qos)
                     || !self
                         .room
                         .admit(message.bytes(), self.conditions.as_ref().map(|_| self.outbox.access()))

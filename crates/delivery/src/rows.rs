@@ -197,10 +197,7 @@ impl Rows {
                 for change in changes.iter().filter(|change| self.readable.contains(&change.topic)) {
                     self.read.push_back(match &change.record {
                         Some(record) => Message::of_record(&change.topic, record, log_time_us),
-                        None => {
-                            let timestamp_us = change.tombstone.as_ref().map_or(0, |tombstone| tombstone.timestamp_us);
-                            Message::of_tombstone(&change.topic, change.position, timestamp_us)
-                        }
+                        None => Message::of_tombstone(&change.topic, change.position, change.tombstone.as_ref()),
                     });
                 }
                 Ok(true)
@@ -215,11 +212,5 @@ fn latest_change(snapshot: &StateSnapshot, topic: &TopicName) -> Result<Option<M
         return Ok(Some(Message::of_record(topic, &record, snapshot.log_time_us)));
     }
     let tombstone = snapshot.tombstone(topic)?;
-    Ok(tombstone.map(|tombstone| {
-        let position = MessagePosition {
-            revision: tombstone.revision,
-            ordinal: tombstone.ordinal,
-        };
-        Message::of_tombstone(topic, position, tombstone.timestamp_us)
-    }))
+    Ok(tombstone.map(|tombstone| Message::of_tombstone(topic, tombstone.position(), Some(&tombstone))))
 }

@@ -89,6 +89,7 @@ const describeForm = (rule) => [
   rule.expiry_s && ` for ${format.seconds(rule.expiry_s)}`,
   rule.to && h('div', 'hint mono', `at ${rule.to}`),
   rule.follow_deletes && h('div', 'hint', 'deleted with originals'),
+  rule.replay && h('div', 'hint', 'replayed to every subscription'),
 ]
 
 /** @param {Api['Keep']} rule */
@@ -110,7 +111,7 @@ function edit(rule) {
     field('Skip', 'skip', rule?.skip?.join('\n'), {
       rows: 2,
       class: 'mono',
-      hint: 'One filter in each line, such as that of commands.',
+      hint: 'One filter in each line.',
     }),
     beside(
       field('Keep as', 'form', formOf(rule), { options: FORMS }),
@@ -121,9 +122,10 @@ function edit(rule) {
       hint: 'Leaves the message as it is. A level may be %1, %2, … or %t of its topic, or %u, %c or %{NAME}.',
     }),
     checkbox('Delete the copy when its original is deleted', 'follow_deletes', rule?.follow_deletes),
+    checkbox('Send the values to every new subscription, also those of devices', 'replay', rule?.replay ?? undefined),
   ]
   /** @param {import('../ui/form.js').Values} values */
-  async function action({ name, filter, skip, form, expiry_s, to, follow_deletes }) {
+  async function action({ name, filter, skip, form, expiry_s, to, follow_deletes, replay }) {
     if (isNew && (await get('/v1/keeps', {})).items.some((other) => other.name === name))
       throw new Problem({ field: 'name', detail: 'A rule of this name exists. Choose another name, or edit it.' })
     const body = {
@@ -134,6 +136,7 @@ function edit(rule) {
       events: form === 'events',
       expiry_s: Number(expiry_s) || undefined,
       follow_deletes: follow_deletes ? true : undefined,
+      replay: to ? undefined : Boolean(replay),
     }
     const save = async (/** @type {boolean} */ isConfirmed) =>
       reportLeftovers(name, await send('put', '/v1/keeps/{name}', { name, confirm: isConfirmed }, { body }))

@@ -5,7 +5,6 @@ use serde_json::Value;
 use super::file::{Wanted, refuse};
 use super::kind::{Id, Kind};
 use super::plan::Step;
-use super::stored::Stored;
 use crate::complain;
 use crate::error::CliError;
 use crate::output::printable;
@@ -21,15 +20,6 @@ fn services_with(wanted: &Wanted, value: Option<bool>) -> impl Iterator<Item = &
     let all = wanted.definitions.iter();
     all.filter(move |(id, issuer)| is_service(id, &issuer.settings) && issuer.settings[KEY].as_bool() == value)
         .map(|(id, _)| id)
-}
-
-/// An existing service stays what it is, so the key is not compared.
-pub(super) fn skip_omitted(wanted: &Wanted, stored: &mut Stored) {
-    for id in services_with(wanted, None) {
-        if let Some(settings) = stored.get_mut(id).and_then(|former| former.settings.as_object_mut()) {
-            settings.remove(KEY);
-        }
-    }
 }
 
 /// Refuses a second default, and names the prefix that the users of each new service need.

@@ -128,7 +128,7 @@ impl Apply {
         wanted.definitions.retain(|id, _| self.kinds.has(id.kind));
         let session = Session::new(client).with_administrators_of(&wanted);
         let mut stored = stored::read(&session, Kind::ALL.iter().copied())?;
-        login_default::skip_omitted(&wanted, &mut stored);
+        plan::skip_omitted(&wanted, &mut stored);
         let skipped = compare::run(&session, &wanted, &mut stored)?;
         let lacking = plan::lacking(&wanted, &stored).filter(|id| self.kinds.has(id.kind) && !imported.contains(id));
         let (pruned, lacking): (Vec<_>, _) = lacking.partition(|_| self.prune);

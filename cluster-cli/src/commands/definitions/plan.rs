@@ -35,6 +35,22 @@ pub(super) fn lacking<'a>(wanted: &Wanted, stored: &'a Stored) -> impl Iterator<
     lacking.map(|(id, _)| id)
 }
 
+/// Removes from `stored` the keys that the cluster leaves as they are, where a file omits them.
+pub(super) fn skip_omitted(wanted: &Wanted, stored: &mut Stored) {
+    for (id, definition) in &wanted.definitions {
+        let key = match id.kind {
+            Kind::Issuers if definition.settings["login_url"].is_string() => "login_default",
+            Kind::Keeps => "replay",
+            _ => continue,
+        };
+        if definition.settings[key].is_null()
+            && let Some(settings) = stored.get_mut(id).and_then(|former| former.settings.as_object_mut())
+        {
+            settings.remove(key);
+        }
+    }
+}
+
 /// The steps, deletions first. A secret that the cluster has counts as equal unless it was [compared](super::compare).
 pub(super) fn steps<'a>(wanted: &'a Wanted, stored: &'a Stored, pruned: &[&'a Id]) -> Result<Vec<Step<'a>>, CliError> {
     let pruned = pruned.iter().rev().map(|&id| Step {

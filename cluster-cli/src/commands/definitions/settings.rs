@@ -285,6 +285,13 @@ impl Settings for KeepSettings {
         require("merge", !(self.merge && self.events), advice)?;
         check_filter_and_skip(&self.filter, &self.skip)
     }
+
+    fn normalized(mut self) -> Self {
+        // The cluster shows the key only where it is a choice.
+        self.replay
+            .take_if(|replay| self.events || *replay && self.to.is_some());
+        self
+    }
 }
 
 impl Settings for SourceSettings {

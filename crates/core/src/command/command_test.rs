@@ -287,6 +287,7 @@ fn operations() -> Vec<Operation> {
                 form: crate::keep::KeptAs::Merged,
                 expiry_s: Some(5),
                 follows_deletes: false,
+                withholds: false,
             }),
         }
         .into(),

@@ -11,6 +11,7 @@ use bytes::Bytes;
 
 use super::body::{Body, PART_BYTES};
 use super::{Operation, OperationKind};
+use crate::feature::{Need, WITHHOLDS_KEPT_VALUES};
 use crate::keep::KeepRule;
 use crate::limits::JOB_NAME_BYTES_MAX;
 use crate::security::Subject;
@@ -82,6 +83,11 @@ impl Body for SetKeep {
     fn held_bytes(&self) -> usize {
         let filters = self.rule.iter().flat_map(|rule| rule.skip.iter().chain([&rule.filter]));
         filters.map(|filter| filter.as_str().len()).sum()
+    }
+
+    fn need(&self) -> Option<Need> {
+        let withholds = self.rule.as_ref().is_some_and(|rule| rule.withholds);
+        withholds.then_some(Need::of(WITHHOLDS_KEPT_VALUES, "a keep rule without `replay`"))
     }
 
     fn subject(&self) -> String {

@@ -13,6 +13,7 @@ use crate::wire::{DecodeError, FieldReader, put_count, put_field, put_option};
 
 /// Added to the byte of the form.
 const FOLLOWS_DELETES: u8 = 0x80;
+const WITHHOLDS: u8 = 0x40;
 
 /// The form in which a rule keeps a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,6 +41,8 @@ pub struct KeepRule {
     pub expiry_s: Option<u32>,
     /// Whether the deletion of an original deletes its copy.
     pub follows_deletes: bool,
+    /// Whether the values that it makes of events are [withheld](crate::keyspace::TopicRecord::is_withheld).
+    pub withholds: bool,
 }
 
 /// All rules, by name.
@@ -134,17 +137,24 @@ impl KeepRule {
         self.form != KeptAs::Event && self.to.as_ref().is_none_or(is_same)
     }
 
+    /// Whether it makes events the values of their own topics, where a device may be subscribed.
+    #[must_use]
+    pub fn stores_in_place(&self) -> bool {
+        self.to.is_none() && self.form != KeptAs::Event
+    }
+
     /// ```text
     /// filter | count u16 | skipped filter* | flag u8 | template if it is 1 | form u8 | flag u8 | expiry_s u32 if it is 1
     /// ```
     ///
-    /// The form has bit 7 if the rule follows deletes.
+    /// The form has bit 7 if the rule follows deletes, and bit 6 if it withholds its values.
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         put_field(out, self.filter.as_bytes());
         put_count(out, self.skip.len());
         self.skip.iter().for_each(|skip| put_field(out, skip.as_bytes()));
         put_option(out, self.to.as_ref(), |to, out| put_field(out, to.as_str().as_bytes()));
-        out.push(self.form as u8 | if self.follows_deletes { FOLLOWS_DELETES } else { 0 });
+        let flag = |is_set, flag| if is_set { flag } else { 0 };
+        out.push(self.form as u8 | flag(self.follows_deletes, FOLLOWS_DELETES) | flag(self.withholds, WITHHOLDS));
         put_option(out, self.expiry_s, |expiry_s, out| out.extend(expiry_s.to_be_bytes()));
     }
 
@@ -159,7 +169,8 @@ impl KeepRule {
             skip,
             to,
             follows_deletes: form & FOLLOWS_DELETES != 0,
-            form: match form & !FOLLOWS_DELETES {
+            withholds: form & WITHHOLDS != 0,
+            form: match form & !(FOLLOWS_DELETES | WITHHOLDS) {
                 0 => KeptAs::Merged,
                 1 => KeptAs::Value,
                 2 => KeptAs::Event,

@@ -77,7 +77,7 @@ pub use group::GroupRow;
 pub use kind::KeyKind;
 pub use message::{Audience, Message, MessageContent};
 pub use origin::OriginRow;
-pub use record::{FormatError, RecordFields, RecordHead, TopicRecord};
+pub use record::{FormatError, KeepMark, RecordFields, RecordHead, TopicRecord};
 pub use scan::{Scan, Selection, StoredRow};
 pub use session::{InFlight, LiveConnection, Session};
 pub use subscription::SubscriptionRow;

@@ -3,7 +3,7 @@
 //! | offset | bytes | field |
 //! |---|---|---|
 //! | 0 | 1 | format version, 1 |
-//! | 1 | 1 | flags: bit 0 expires, bits 1-2 QoS of the PUBLISH, bit 3 user, bit 4 written by a keep rule, the rest 0 |
+//! | 1 | 1 | flags: bit 0 expires, bits 1-2 QoS of the PUBLISH, bit 3 user, bit 4 written by a keep rule, bit 5 withheld by it, the rest 0 |
 //! | 2 | 8 | revision of the write |
 //! | 10 | 4 | ordinal of the topic within its revision |
 //! | 14 | 8 | revision of the write that created the topic after its last deletion |
@@ -40,6 +40,7 @@ const EXPIRES: u8 = 0b001;
 const QOS_SHIFT: u8 = 1;
 const USER: u8 = 0b1000;
 const KEPT: u8 = 0b1_0000;
+const WITHHELD: u8 = 0b10_0000;
 const USER_LENGTH_BYTES: usize = 2;
 
 const _: () = assert!(METADATA_BYTES_MAX <= u16::MAX as usize);
@@ -131,7 +132,7 @@ impl TopicRecord {
             return Err(FormatError::new("topic record", "has an unknown version"));
         }
         let flags = bytes[FLAGS_AT];
-        if (flags & !(USER | KEPT)) >> QOS_SHIFT > 2 {
+        if (flags & !(USER | KEPT | WITHHELD)) >> QOS_SHIFT > 2 || flags & (KEPT | WITHHELD) == WITHHELD {
             return Err(FormatError::new("topic record", "has unknown flags"));
         }
         let record = Self(bytes);
@@ -208,13 +209,29 @@ impl TopicRecord {
     /// QoS of the PUBLISH, 0 to 2: the maximum for deliveries of the value [MQTT-3.3.1-5].
     #[must_use]
     pub fn qos(&self) -> u8 {
-        (self.0[FLAGS_AT] & !(USER | KEPT)) >> QOS_SHIFT
+        (self.0[FLAGS_AT] & !(USER | KEPT | WITHHELD)) >> QOS_SHIFT
     }
 
     /// Whether a keep rule has written it: it is a copy, or its message had no retain flag.
     #[must_use]
     pub fn is_kept(&self) -> bool {
         self.0[FLAGS_AT] & KEPT != 0
+    }
+
+    /// Whether ordinary subscriptions do not get it as a retained message: a keep rule has made it of an event, which may be a command.
+    #[must_use]
+    pub fn is_withheld(&self) -> bool {
+        self.0[FLAGS_AT] & WITHHELD != 0
+    }
+
+    /// Its mark.
+    #[must_use]
+    pub fn mark(&self) -> KeepMark {
+        match (self.is_kept(), self.is_withheld()) {
+            (false, _) => KeepMark::None,
+            (true, false) => KeepMark::Kept,
+            (true, true) => KeepMark::Withheld,
+        }
     }
 
     /// The name of the alert that has written it.
@@ -336,6 +353,17 @@ impl std::fmt::Debug for TopicRecord {
     }
 }
 
+/// What a record says about the keep rule that has written it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum KeepMark {
+    /// No rule has.
+    None,
+    /// It is [kept](TopicRecord::is_kept).
+    Kept,
+    /// It is also [withheld](TopicRecord::is_withheld).
+    Withheld,
+}
+
 /// The parts of a [`TopicRecord`].
 #[derive(Debug, Clone, Copy)]
 pub struct RecordFields<'a> {
@@ -368,16 +396,20 @@ impl RecordFields<'_> {
     /// If the payload is empty, the QoS above 2, or a name too long; in debug builds, if the publisher is not UTF-8.
     #[must_use]
     pub fn encode(&self) -> TopicRecord {
-        self.encode_marked(false)
+        self.encode_marked(KeepMark::None)
     }
 
-    /// As [`encode`](Self::encode), with the mark of a [kept](TopicRecord::is_kept) value if `is_kept`.
+    /// As [`encode`](Self::encode), with `mark`.
     ///
     /// # Panics
     /// As [`encode`](Self::encode).
     #[must_use]
-    pub fn encode_marked(&self, is_kept: bool) -> TopicRecord {
-        let kept_flag = if is_kept { KEPT } else { 0 };
+    pub fn encode_marked(&self, mark: KeepMark) -> TopicRecord {
+        let kept_flag = match mark {
+            KeepMark::None => 0,
+            KeepMark::Kept => KEPT,
+            KeepMark::Withheld => KEPT | WITHHELD,
+        };
         assert!(!self.payload.is_empty(), "a record has a payload");
         assert!(self.qos <= 2, "QoS {} does not exist", self.qos);
         debug_assert!(std::str::from_utf8(self.publisher).is_ok(), "a publisher is text");

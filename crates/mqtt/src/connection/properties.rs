@@ -50,7 +50,7 @@ pub(super) fn own_of(metadata: &Metadata, names: ControlNames) -> Vec<(String, S
         Some(Control::Timestamp) => matches!(parse_timestamp_us(value), Ok(None)),
         Some(_) => false,
         None => {
-            name.starts_with("banyan-")
+            name.starts_with("banyan-") && banyan_core::control::is_delivered(name)
                 // A condition that is not listed is left out: a copy that contains it would be refused.
                 || Control::named(name).is_some_and(|control| control.is_condition() && names.leaves(control))
                 || [TIMESTAMP, REVISION, PUBLISHER].contains(&name)

@@ -162,7 +162,8 @@ async fn plan(
         Kind::Sinks => sinks::Proposal::new(http, &name()?, &body, state)?.change.into(),
         Kind::Presence => SetPresence(Some(presence::plan(http, JsonBody::of(http, body), state).await?)).into(),
         Kind::Keeps => {
-            let rule = Some(keeps::plan(http, JsonBody::of(http, body)).await?);
+            let former = state.definitions().keeps.rules.0.get(&name()?);
+            let rule = Some(keeps::plan(http, JsonBody::of(http, body), former).await?);
             SetKeep { name: name()?, rule }.into()
         }
         Kind::Sources => sources::plan(http, &name()?, sources::parse(&body)?, state)?.0.into(),

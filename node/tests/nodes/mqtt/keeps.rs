@@ -293,3 +293,46 @@ fn mistakes_are_explained() {
         assert!(ran.code != 0 && ran.stderr.contains(advice), "{line}");
     }
 }
+
+/// The topics beneath `plant` that a new subscription with `options` gets as retained messages.
+fn replayed(node: &Node, options: &SubscribeOptions) -> Vec<String> {
+    let mut subscriber = node.client("");
+    subscriber.subscribed(options);
+    node.client("").write("plant/~end", "1");
+    let topics = std::iter::repeat_with(|| topic_of(&subscriber.next()));
+    topics.take_while(|topic| topic != "plant/~end").collect()
+}
+
+#[test]
+fn a_device_gets_no_kept_command_again_unless_the_rule_replays() {
+    let node = Node::start();
+    let plain = SubscribeOptions::new("plant/#");
+    let mut operator = node.client("operator");
+    ok(&node, "keep set k plant/#");
+    ok(&node, "keep set copies raw/+ --to plant/%2");
+    operator.write("plant/retained", "1");
+    send(&mut operator, [reading("plant/dose", "5 ml"), reading("raw/copy", "1")]);
+    assert_eq!(value(&node, "plant/dose").as_deref(), Some("5 ml"));
+    assert_eq!(replayed(&node, &plain), ["plant/copy", "plant/retained"]);
+    let for_copy = plain.clone().property("banyan-marker", "on");
+    assert_eq!(
+        replayed(&node, &for_copy),
+        ["plant/copy", "plant/dose", "plant/retained"]
+    );
+
+    // The mark belongs to each value, and neither a command nor a file without the key changes the rule's choice.
+    ok(&node, "keep set k plant/# --replay");
+    ok(&node, "keep set k plant/# --skip plant/debug");
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "[keeps.k]\nfilter = 'plant/#'").unwrap();
+    ok(&node, &format!("apply --yes {}", file.path().display()));
+    ok(&node, &format!("apply --dry-run {}", file.path().display()));
+    send(&mut operator, [reading("plant/level", "7")]);
+    assert_eq!(replayed(&node, &plain), ["plant/copy", "plant/level", "plant/retained"]);
+
+    let other = Node::start();
+    ok(&other, &format!("source set all plant/# --from mqtt://{}", node.mqtt()));
+    until("the withheld value in a linked cluster", PATIENCE, || {
+        value(&other, "plant/dose")
+    });
+}

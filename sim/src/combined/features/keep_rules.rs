@@ -83,7 +83,8 @@ impl Feature for KeepRules {
                             rule["merge"] = true.into();
                             rule["follow_deletes"] = true.into();
                         }
-                        Effect::Value | Effect::ByUser => {}
+                        Effect::Value => rule["replay"] = true.into(),
+                        Effect::ByUser => {}
                     }
                     operator
                         .insist("PUT", &format!("/v1/keeps/{name}?confirm=true"), &rule)

@@ -17,7 +17,7 @@ pub(super) async fn set_rules(client: &mut Client<'_>, plan: &LinksPlan) {
         false => "tele/+",
     };
     let rules = [
-        ("values", json!({ "filter": format!("{root}/value") })),
+        ("values", json!({ "filter": format!("{root}/value"), "replay": true })),
         ("events", json!({ "filter": format!("{root}/event"), "events": true })),
         (
             "twins",

@@ -380,7 +380,7 @@ impl From<ChangeRow> for WaitingRow {
             (None, tombstone) => ChangeKind::Delete(Box::new(Deletion {
                 timestamp_us: tombstone.map_or(0, |tombstone| tombstone.timestamp_us),
                 publisher: Bytes::new(),
-                metadata: Metadata::empty(),
+                metadata: tombstone.map_or_else(Metadata::empty, |tombstone| tombstone.metadata()),
                 qos: 0,
                 cause: DeleteCause::of(tombstone.and_then(|tombstone| tombstone.expired_at_us)),
             })),

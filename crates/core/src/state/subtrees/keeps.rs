@@ -16,6 +16,7 @@ use super::quotas::Planned;
 use crate::command::{Condition, Event, Operation, OperationKind, Put, SetKeep};
 use crate::json::Json;
 use crate::keep::{KeepCounts, KeepRule, KeepRules, KeptAs, TopicTemplate, Unkept};
+use crate::keyspace::KeepMark;
 use crate::keyspace::keep::KeepRow;
 use crate::limits::MERGED_BYTES_MAX;
 use crate::planted::{Bug, planted};
@@ -206,11 +207,13 @@ impl Writer<'_> {
         Ok(outcome)
     }
 
-    /// Runs `write`, and marks the value that it stores if `is_kept`.
-    fn marking<T>(&mut self, is_kept: bool, write: impl FnOnce(&mut Self) -> T) -> T {
-        self.is_keeping = is_kept && self.rows.level() >= MARKS_KEPT_VALUES;
+    /// Runs `write`, and gives the value that it stores `mark`.
+    fn marking<T>(&mut self, mark: KeepMark, write: impl FnOnce(&mut Self) -> T) -> T {
+        if self.rows.level() >= MARKS_KEPT_VALUES {
+            self.keep_mark = mark;
+        }
         let written = write(self);
-        self.is_keeping = false;
+        self.keep_mark = KeepMark::None;
         written
     }
 
@@ -258,7 +261,14 @@ impl Writer<'_> {
             true => Operation::WriteOnly(Box::new(operation)),
             false => operation,
         };
-        let outcome = self.marking(is_event, |writer| writer.write_within_quotas(operation, applied))?;
+        // One rule that replays is enough: its owner has a device that needs the value.
+        let mut storing = matching.iter().filter(|(_, rule)| rule.stores_in_place());
+        let mark = match is_event {
+            true if storing.all(|(_, rule)| rule.withholds) => KeepMark::Withheld,
+            true => KeepMark::Kept,
+            false => KeepMark::None,
+        };
+        let outcome = self.marking(mark, |writer| writer.write_within_quotas(operation, applied))?;
         if applied.changes.len() == first_change {
             // The write was refused, or has lost by its timestamp.
             return Ok(outcome);
@@ -305,7 +315,7 @@ impl Writer<'_> {
             Err(cause) => return Ok(Err(cause)),
         };
         let write = kept_form(rule, Event { payload, ..copy }, *timestamp_us);
-        self.marking(true, |writer| writer.write(write, applied))?;
+        self.marking(KeepMark::Kept, |writer| writer.write(write, applied))?;
         Ok(Ok(()))
     }
 }

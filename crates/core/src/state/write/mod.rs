@@ -35,7 +35,7 @@ use super::topics::{Current, Topics};
 use super::{Applied, ApplyError, Outcome};
 use crate::command::Operation;
 use crate::keyspace::history::Version;
-use crate::keyspace::{Tombstone, TopicRecord};
+use crate::keyspace::{KeepMark, Tombstone, TopicRecord};
 use crate::topic::TopicName;
 
 /// What a writer may learn from the outcome.
@@ -56,8 +56,8 @@ pub(super) struct Writer<'a> {
     pub(super) access: &'a Access,
     /// The source of the changes, for histories.
     pub(super) author: Author,
-    /// Whether the values that it writes get the mark of a keep rule.
-    pub(super) is_keeping: bool,
+    /// The mark of the values that it writes.
+    pub(super) keep_mark: KeepMark,
 }
 
 /// The [`Writer`] of a state. A macro, because a function would borrow the other parts too.
@@ -71,7 +71,7 @@ macro_rules! writer {
             consumers: &mut $state.consumers,
             access: &$state.access,
             author: Default::default(),
-            is_keeping: false,
+            keep_mark: $crate::keyspace::KeepMark::None,
         }
     };
 }

@@ -108,7 +108,7 @@ impl Writer<'_> {
             metadata: &put.metadata,
             payload: &put.payload,
         };
-        let record = fields.encode_marked(self.is_keeping);
+        let record = fields.encode_marked(self.keep_mark);
         self.store_record(&put.topic, key, &current, &record)?;
         changes.push(Change {
             revision,

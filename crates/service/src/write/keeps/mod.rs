@@ -76,6 +76,7 @@ pub fn describe(name: &str, KeepRow { rule, counts, .. }: &KeepRow) -> Keep {
             events: rule.form == KeptAs::Event,
             expiry_s: rule.expiry_s.and_then(|seconds| seconds.try_into().ok()),
             follow_deletes: rule.follows_deletes,
+            replay: rule.stores_in_place().then_some(!rule.withholds),
         },
         kept: counts.kept,
         not_kept: causes.map(|(cause, count)| (cause.name().to_owned(), count)).collect(),

@@ -20,6 +20,7 @@ use crate::http::access::Caller;
 use crate::http::extract::consistency;
 use crate::http::extract::json::JsonBody;
 use crate::http::extract::target::{JOB_NAME, RequestTarget};
+use crate::http::jobs::latest;
 use crate::http::respond::problem::{Answer, Failure};
 use crate::request::refuse_misspelled;
 
@@ -56,18 +57,27 @@ pub(crate) async fn unkept(http: Caller) -> Answer {
 
 pub(crate) async fn put(http: Caller, target: RequestTarget, body: JsonBody<KeepSettings>) -> Answer {
     let is_confirmed = target.query()?.flag("confirm", false)?;
-    let rule = plan(&http, body).await?;
-    let name = target.name(&JOB_NAME)?;
-    let is_new = http.service.reader().local().definitions().keeps.rules.0.get(&name) != Some(&rule);
-    if is_new && !is_confirmed && rule.to.is_none() && rule.form != KeptAs::Event {
+    let (name, state) = (target.name(&JOB_NAME)?, latest(&http).await?);
+    let former = state.definitions().keeps.rules.0.get(&name).cloned();
+    drop(state);
+    let rule = plan(&http, body, former.as_ref()).await?;
+    if former.as_ref() != Some(&rule) && !is_confirmed && rule.stores_in_place() && !rule.withholds {
         refuse_listeners(&http, &rule).await?;
     }
     set(&http, name, Some(rule)).await
 }
 
-/// The rule that a `PUT` requests.
-pub(in crate::http) async fn plan(http: &Caller, body: JsonBody<KeepSettings>) -> Result<KeepRule, Failure> {
-    let rule = parse(http, &body.read_with_advice(r#"{"filter":"tele/#"}"#).await?)?;
+/// The rule that a `PUT` requests in place of the `former` one.
+pub(in crate::http) async fn plan(
+    http: &Caller,
+    body: JsonBody<KeepSettings>,
+    former: Option<&KeepRule>,
+) -> Result<KeepRule, Failure> {
+    let mut settings = body.read_with_advice(r#"{"filter":"tele/#"}"#).await?;
+    if settings.replay.is_none() && former.is_some_and(|former| former.stores_in_place() && !former.withholds) {
+        settings.replay = Some(true);
+    }
+    let rule = parse(http, &settings)?;
     refuse_misspelled(spelling::of_keep_rule(&rule))?;
     Ok(rule)
 }
@@ -174,7 +184,7 @@ async fn refuse_listeners(http: &Caller, rule: &KeepRule) -> Result<(), Failure>
         ProblemKind::KeepUnconfirmed,
         format!(
             "These subscriptions look like those of devices, which would get the last message again whenever they subscribe: {}. \
-             Skip the topics of commands, or confirm the rule.",
+             Skip the topics of commands, turn off replay, or confirm the rule.",
             Vec::from_iter(named).join(", ")
         ),
     ))
@@ -202,7 +212,13 @@ fn parse(http: &Caller, settings: &KeepSettings) -> Result<KeepRule, Failure> {
         },
         expiry_s: settings.expiry_s.map(Into::into),
         follows_deletes: settings.follow_deletes,
+        withholds: settings.to.is_none() && !settings.events && settings.replay != Some(true),
     };
+    if settings.replay == Some(false) && rule.to.is_some() {
+        return Err(Failure::body(
+            "replay: a copy is always replayed, so choose a topic to which no device subscribes.",
+        ));
+    }
     mistake_in(http, &rule)
         .or_else(|| mistake_in_following(&rule))
         .map_or(Ok(rule), |mistake| Err(Failure::body(mistake)))

@@ -114,13 +114,18 @@ pub(super) fn of(operation: &Operation) -> Vec<Intent> {
         }),
         Operation::SetKeep(set) => match &set.rule {
             Some(rule) => setting(format!(
-                "keep rule {} set: skip {}, to {}, as {:?}, expiry_s {}{}",
+                "keep rule {} set: skip {}, to {}, as {:?}, expiry_s {}{}{}",
                 set.name,
                 list(&rule.skip),
                 or_none(rule.to.as_ref().map(TopicTemplate::as_str)),
                 rule.form,
                 or_none(rule.expiry_s),
-                if rule.follows_deletes { ", follows deletes" } else { "" }
+                if rule.follows_deletes { ", follows deletes" } else { "" },
+                if rule.stores_in_place() && !rule.withholds {
+                    ", replays"
+                } else {
+                    ""
+                }
             ))
             .with_filter(&rule.filter),
             None => setting(format!("keep rule {} deleted", set.name)),
