@@ -74,7 +74,10 @@ export interface Database {
   events<T = unknown>(filter: string): AsyncIterableIterator<Message<T>> & { readonly ready: Promise<void> }
   /** Sends an event, and returns the first answer. Fails with `HandlerFailed`, or with `NoAnswer` after the timeout. */
   request<T = unknown>(topic: string, value?: Value, options?: ValueOptions & CallOptions): Promise<Message<T>>
-  /** Calls `handler` for each new message of `filter`, sends its result or error to the caller, and then acknowledges the message. */
+  /**
+   * Calls `handler` for each new message of `filter`, sends its result or error to the caller, and then acknowledges the message.
+   * If there is no caller, an error repeats the message. Without a group, the fifth error stops the service.
+   */
   serve<T = unknown>(filter: string, handler: Handler<T>, options?: ServeOptions): Service
   /** Returns a function that removes the listener. */
   on<E extends keyof DatabaseEvents>(event: E, listener: (detail: DatabaseEvents[E]) => void): () => void
@@ -304,13 +307,13 @@ export interface ServeOptions {
   concurrency?: number
   /** The client identifier of a persistent session, in which messages wait while the service is away. */
   session?: string
-  /** Repeats a message without a caller until its handler succeeds. A group with `--max-deliveries` does so anyway, up to that limit. */
-  retry?: boolean
 }
 
 export interface Service {
   /** Resolves when it has subscribed. */
   readonly ready: Promise<void>
+  /** Resolves when it is closed. Fails with the error that has stopped it, if any. */
+  wait(): Promise<void>
   /** Lets running handlers finish, within the timeout. */
   close(): Promise<void>
 }
@@ -372,7 +375,7 @@ export class OutcomeUnknown extends BanyanError {}
 export class Superseded extends BanyanError {}
 /** No answer to a request has arrived in time. It may have been handled, or still be. */
 export class NoAnswer extends OutcomeUnknown {}
-/** The handler of a request has thrown an error with this name and message. */
+/** The handler of a request, or that of a service in its last attempt, has thrown an error with this name and message. */
 export class HandlerFailed extends BanyanError {
   title: string
   detail: string

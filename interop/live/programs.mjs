@@ -103,7 +103,7 @@ def handle(message):
     attempts.append(message.attempt)
     raise ValueError
 db.on("error", lambda _: len(attempts) == 2 and failed.set())
-service = db.serve("retried/python", handle, retry=True)
+service = db.serve("retried/python", handle)
 db.publish("retried/python", 1)
 failed.wait()
 service.close()
@@ -112,7 +112,7 @@ print(attempts[:2])`
   const inNode = `import { connect } from '${root}clients/js/src/index.js'
     const db = connect('${address}', ${JSON.stringify(login)})
     const failed = new Promise((resolve) => db.on('error', resolve))
-    await db.serve('retried/node', () => Promise.reject(), { retry: true }).ready
+    await db.serve('retried/node', () => Promise.reject()).ready
     await db.publish('retried/node', 1)
     await failed
     await db.close()

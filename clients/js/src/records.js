@@ -27,7 +27,7 @@ const OWN = 'banyan-own-'
 export const KEY = 'banyan-key'
 /** The number of this delivery, if a group would take the message back; and the group's limit, if it has one. */
 export const ATTEMPT = 'banyan-attempt'
-export const ATTEMPTS_MAX = 'banyan-max-attempts'
+const ATTEMPTS_MAX = 'banyan-max-attempts'
 const USER = 'banyan-user'
 const OF_WORKERS = ['banyan-cursor', 'banyan-time', 'banyan-publisher', USER, KEY, ATTEMPT, ATTEMPTS_MAX]
 /** The limits of a node, less the properties that the library adds. A node disconnects a client that exceeds them. */

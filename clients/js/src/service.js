@@ -5,10 +5,10 @@
 // starts no more handlers, lets the running ones finish, and reconnects. The group then delivers all of them again, in order.
 
 import { within } from './deadline.js'
-import { check, Refused } from './errors.js'
+import { check, HandlerFailed, Refused } from './errors.js'
 import { Intake } from './intake.js'
 import { takeOptions } from './options.js'
-import { annotation, ATTEMPT, ATTEMPTS_MAX, draftOf, KEY, PROBLEM, servedOf } from './records.js'
+import { annotation, ATTEMPT, draftOf, KEY, PROBLEM, servedOf } from './records.js'
 import { Emitter } from './signals.js'
 import { checkTopic, matches, REPLIES } from './topics.js'
 
@@ -33,9 +33,9 @@ const CONCURRENCY_MAX = 4096
 const JOBS_MAX = 100_000
 /** Ordinary topics for callers that cannot use Response Information. Access rules apply to them. */
 const SHARED_REPLIES = 'replies/'
-/** The pauses of the worker's own retries double between these. */
-const PAUSE_MS_MIN = 1000
-const PAUSE_MS_MAX = 30_000
+/** For a message that no group takes back. The pauses between the attempts double. */
+const ATTEMPTS_MAX = 5
+const FIRST_PAUSE_MS = 1000
 const HANDED_BACK = 'a handler has failed in a group with a key: reconnecting to keep the order'
 
 /** @param {unknown} error anything that a handler throws */
@@ -48,6 +48,9 @@ function problemOf(error) {
   }
 }
 
+/** @type {(topic?: string) => boolean} on any other Response Topic, a caller could publish with the rights of this worker */
+const isAnswerable = (topic) => [REPLIES, SHARED_REPLIES].some((start) => topic?.startsWith(start))
+
 /** @typedef {{ step: void }} ServiceEvents */
 
 /** @extends {Emitter<ServiceEvents>} */
@@ -59,7 +62,7 @@ export class Service extends Emitter {
   #filter
   #handler
   #concurrency
-  #retry
+  #isInGroup
   /** Whether the cluster sends the messages of a lost connection again. */
   #isRedelivered
   /** @type {Map<string, Job[]>} by key, or else by topic; the first job is running or pauses, or its line is `#due` */
@@ -76,6 +79,7 @@ export class Service extends Emitter {
   #unfinished = 0
   /** @type {Promise<void> | undefined} */
   #closed
+  #hasFailed = false
 
   /**
    * @param {string} filter
@@ -85,9 +89,9 @@ export class Service extends Emitter {
    */
   constructor(filter, handler, options, parts) {
     super()
-    options = takeOptions(options, ['group', 'concurrency', 'session', 'retry'])
+    options = takeOptions(options, ['group', 'concurrency', 'session'])
     checkTopic(filter, true)
-    const { group, session, concurrency = 8, retry = false } = options
+    const { group, session, concurrency = 8 } = options
     check(typeof handler === 'function', 'the handler must be a function')
     check(
       group === undefined || (typeof group === 'string' && /^[^/+#\p{Cc}]+$/u.test(group)),
@@ -102,12 +106,11 @@ export class Service extends Emitter {
       Number.isInteger(concurrency) && concurrency > 0 && concurrency <= CONCURRENCY_MAX,
       `concurrency must be 1 to ${CONCURRENCY_MAX}`,
     )
-    check(typeof retry === 'boolean', 'retry must be true or false')
     this.#parts = parts
     this.#filter = filter
     this.#handler = handler
     this.#concurrency = concurrency
-    this.#retry = retry
+    this.#isInGroup = Boolean(group)
     this.#isRedelivered = Boolean(group || session)
     const receiveMaximum = Math.max(UNACKNOWLEDGED_MIN, 2 * concurrency)
     const intake = (this.#intake = new Intake(filter, { group, session, receiveMaximum }, parts.host))
@@ -129,9 +132,16 @@ export class Service extends Emitter {
     })
   }
 
+  async wait() {
+    await this.until('step', () => this.error)
+    await this.close()
+    if (this.#hasFailed) throw this.error
+  }
+
   /** @param {Error} error */
   #fail(error) {
     if (this.error) return
+    this.#hasFailed = true
     this.#parts.report((this.error = error))
     this.close()
   }
@@ -179,16 +189,17 @@ export class Service extends Emitter {
     this.#running++
     this.#unfinished++
     const outcome = await (isOutdated ? undefined : this.#handle(job))
-    const repeater = outcome && 'error' in outcome ? this.#repeaterOf(packet) : undefined
+    const repeater = outcome && 'error' in outcome ? this.#repeaterOf(job) : undefined
     const failure = repeater === 'group' ? Object.values(problemOf(outcome?.error)).join(': ') : undefined
     const isOrdered = annotation(packet, KEY) !== undefined
     if (failure && isOrdered && !connection?.isEnded) this.#leaving = connection
     const answered = outcome && this.#answer(packet, outcome).catch(this.#parts.report)
     const acknowledged = Promise.resolve(answered).then(() => repeater === 'worker' || connection?.acknowledge(packet, failure))
     // If the next message of a key were acknowledged first, a crash would repeat only this older one.
-    if (isOrdered) await acknowledged
+    // And the error of the last attempt is reported before the end of the service.
+    if (isOrdered || repeater === 'worker') await acknowledged
     this.#running--
-    if (repeater === 'worker') this.#pause(key, job)
+    if (repeater === 'worker') this.#retry(key, job, outcome?.error)
     else {
       this.#waiting--
       line.shift()
@@ -202,22 +213,28 @@ export class Service extends Emitter {
     this.emit('step', undefined)
   }
 
-  /** @type {(packet: IPublishPacket) => 'group' | 'worker' | undefined} the side that repeats a message whose handler has failed */
-  #repeaterOf(packet) {
-    if (packet.properties?.responseTopic) return undefined
-    if (annotation(packet, this.#retry ? ATTEMPT : ATTEMPTS_MAX)) return 'group'
-    return this.#retry ? 'worker' : undefined
+  /** @type {(job: Job) => 'group' | 'worker' | undefined} the side that is responsible for a message whose handler has failed */
+  #repeaterOf({ packet, retries }) {
+    if (isAnswerable(packet.properties?.responseTopic)) return undefined
+    if (!this.#isInGroup) return 'worker'
+    if (packet.qos && annotation(packet, ATTEMPT)) return 'group'
+    // No node keeps a message of QoS 0, so to stop would save nothing, and take one worker after another out of the group.
+    return packet.qos || retries + 1 < ATTEMPTS_MAX ? 'worker' : undefined
   }
 
-  /** @type {(key: string, job: Job) => void} the job stays first in its line, and leaves its handler's place to other lines */
-  #pause(key, job) {
+  /** @type {(key: string, job: Job, error: unknown) => void} the job stays first in its line, and leaves its handler's place to other lines */
+  #retry(key, job, error) {
     if (this.error) return
+    if (job.retries + 1 >= ATTEMPTS_MAX) {
+      const subject = `the service has stopped after ${ATTEMPTS_MAX} attempts at ${job.packet.topic}`
+      return this.#fail(Object.assign(new HandlerFailed(subject, problemOf(error)), { cause: error }))
+    }
     const resume = () => {
       this.#pauses.delete(timer)
       this.#due.push(key)
       this.#advance()
     }
-    const timer = setTimeout(resume, Math.min(PAUSE_MS_MIN * 2 ** job.retries++, PAUSE_MS_MAX))
+    const timer = setTimeout(resume, FIRST_PAUSE_MS * 2 ** job.retries++)
     this.#pauses.add(timer)
   }
 
@@ -232,8 +249,7 @@ export class Service extends Emitter {
 
   /** @type {(packet: IPublishPacket, outcome: { value?: unknown, error?: unknown }) => Promise<void>} */
   async #answer({ properties: { responseTopic, correlationData } = {} }, outcome) {
-    // Otherwise a caller could publish on any topic with the rights of this worker.
-    if (responseTopic && ![REPLIES, SHARED_REPLIES].some((start) => responseTopic.startsWith(start))) {
+    if (responseTopic && !isAnswerable(responseTopic)) {
       const advice = `the caller must choose a Response Topic below its Response Information, or below ${SHARED_REPLIES}`
       throw new Refused(`${responseTopic}: not answered: ${advice}`, { cause: outcome.error })
     }

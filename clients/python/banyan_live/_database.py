@@ -302,7 +302,10 @@ class Database:
         return self._requests.send(draft_of("event", topic, value, options), timeout)
 
     def serve(self, filter: str, handler: Handler, **options: Unpack[ServeOptions]) -> Service:
-        """Calls `handler` for each new message, sends its result or error to the caller, and then acknowledges it."""
+        """Calls `handler` for each new message, sends its result or error to the caller, and then acknowledges it.
+
+        If there is no caller, an error repeats the message. Without a group, the fifth error stops the service.
+        """
         if self._link.error:
             raise self._link.error
         service = Service(filter, handler, options, self._service_parts)

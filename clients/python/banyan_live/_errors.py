@@ -52,7 +52,7 @@ class NoAnswer(OutcomeUnknown):
 
 
 class HandlerFailed(BanyanError):
-    """The handler of a request has raised an error with this name and message."""
+    """The handler of a request, or that of a service in its last attempt, has raised this error."""
 
     def __init__(self, topic: str, title: str, detail: str) -> None:
         super().__init__(topic, title, detail)

@@ -68,9 +68,6 @@ class ServeOptions(TypedDict, total=False):
     """The most handlers at a time: 8. The messages of one topic are handled one after another."""
     session: str
     """The client identifier of a persistent session, in which messages wait while the service is away."""
-    retry: bool
-    """Repeats a message without a caller until its handler succeeds. A group with `--max-deliveries` does so anyway, up
-    to that limit."""
 
 
 class HistoryOptions(TypedDict, total=False):

@@ -17,11 +17,11 @@ from dataclasses import replace
 from typing import Any, Literal, NamedTuple, Self
 
 from ._connection import Connection, Received
-from ._errors import BanyanError, Refused
+from ._errors import BanyanError, HandlerFailed, Refused
 from ._intake import Host, Intake
 from ._link import CONNECT_TIMEOUT_S
 from ._options import ServeOptions, check_options
-from ._records import ATTEMPT, ATTEMPTS_MAX, KEY, PROBLEM, ServedMessage, draft_of, served_of
+from ._records import ATTEMPT, KEY, PROBLEM, ServedMessage, draft_of, served_of
 from ._requests import Publish
 from ._signals import Signal, in_thread
 from ._topics import REPLIES, check_topic, matches
@@ -35,9 +35,9 @@ UNACKNOWLEDGED_MIN = 128
 CONCURRENCY_MAX = 4096
 # Only messages that await no acknowledgement can exceed it: nothing holds them back.
 JOBS_MAX = 100_000
-# The pauses of the worker's own retries double between these.
-PAUSE_S_MIN = 1
-PAUSE_S_MAX = 30
+# For a message that no group takes back. The pauses between the attempts double.
+ATTEMPTS_MAX = 5
+FIRST_PAUSE_S = 1
 HANDED_BACK = "a handler has failed in a group with a key: reconnecting to keep the order"
 
 
@@ -54,6 +54,11 @@ def _problem_of(error: Exception) -> dict[str, str]:
     except Exception:  # noqa: BLE001 - `__str__` is the program's
         detail = "the exception cannot be converted to a string"
     return {"title": type(error).__name__, "detail": detail}
+
+
+def _is_answerable(message: Received) -> bool:
+    """On any other Response Topic, a caller could publish with the rights of this worker."""
+    return str(message.extras.get("ResponseTopic", "")).startswith((REPLIES, SHARED_REPLIES))
 
 
 class Parts(NamedTuple):
@@ -81,9 +86,7 @@ class Service:
             raise Refused(f"session {session} would displace the connection of the database: {advice}")
         if not (isinstance(concurrency, int) and 0 < concurrency <= CONCURRENCY_MAX):
             raise Refused(f"concurrency must be 1 to {CONCURRENCY_MAX}")
-        self._retry = options.get("retry", False)
-        if not isinstance(self._retry, bool):
-            raise Refused("retry must be True or False")
+        self._is_in_group = bool(group)
         self._filter, self._handler, self._parts, self._concurrency = filter, handler, parts, concurrency
         self._is_redelivered = bool(group or session)
         """Whether the cluster sends the messages of a lost connection again."""
@@ -114,7 +117,7 @@ class Service:
             raise self._error or Refused("the service is closed")
 
     async def wait(self) -> None:
-        """Returns when it is closed. Raises the refusal that has closed it, if any."""
+        """Returns when it is closed. Raises the error that has stopped it, if any."""
         await self._steps.until(lambda: self._closed)
         await self.close()
         if self._error:
@@ -204,10 +207,10 @@ class Service:
         is_outdated = is_lost or expires_at < time.monotonic()
         outcome = None if is_outdated else await self._handle(served_of(message, retries))
         failure = None
-        if isinstance(outcome, Exception) and (repeater := self._repeater_of(message)):
+        if isinstance(outcome, Exception) and (repeater := self._repeater_of(message, retries)):
             if repeater == "worker":
-                self._pause(key)
                 self._parts.report(outcome)
+                self._retry(key, outcome)
                 return
             failure = ": ".join(_problem_of(outcome).values())
         # If the next message of a key were acknowledged first, a crash would repeat only this older one.
@@ -225,15 +228,19 @@ class Service:
         if is_ordered:
             self._release(key)
 
-    def _repeater_of(self, message: Received) -> Literal["group", "worker"] | None:
-        """The side that repeats a message whose handler has failed."""
-        if message.extras.get("ResponseTopic"):
+    def _repeater_of(self, message: Received, retries: int) -> Literal["group", "worker"] | None:
+        """The side that is responsible for a message whose handler has failed."""
+        if _is_answerable(message):
             return None
-        if (ATTEMPT if self._retry else ATTEMPTS_MAX) in dict(message.pairs):
+        if not self._is_in_group:
+            return "worker"
+        if message.packet_id and ATTEMPT in dict(message.pairs):
             return "group"
-        return "worker" if self._retry else None
+        # No node keeps a message of QoS 0, so to stop would save nothing, and take one worker after another out of the
+        # group.
+        return "worker" if message.packet_id or retries + 1 < ATTEMPTS_MAX else None
 
-    def _pause(self, key: str) -> None:
+    def _retry(self, key: str, error: Exception) -> None:
         """The job stays first in its line, and leaves its handler's place to other lines."""
 
         def resume() -> None:
@@ -243,9 +250,13 @@ class Service:
 
         job = self._lines[key][0]
         self._lines[key][0] = job._replace(retries=job.retries + 1)
-        if not self._closed:
-            pause = min(PAUSE_S_MIN * 2**job.retries, PAUSE_S_MAX)
-            self._pauses[key] = asyncio.get_running_loop().call_later(pause, resume)
+        if job.retries + 1 >= ATTEMPTS_MAX:
+            subject = f"the service has stopped after {ATTEMPTS_MAX} attempts at {job.message.topic}"
+            failure = HandlerFailed(subject, **_problem_of(error))
+            failure.__cause__ = error
+            self._end(failure)
+        elif not self._closed:
+            self._pauses[key] = asyncio.get_running_loop().call_later(FIRST_PAUSE_S * 2**job.retries, resume)
         self._running -= 1
         self._advance()
 
@@ -278,8 +289,7 @@ class Service:
             request.extras.get("ResponseTopic", ""),
             {"CorrelationData": request.extras.get("CorrelationData")},
         )
-        # Otherwise a caller could publish on any topic with the rights of this worker.
-        if topic and not topic.startswith((REPLIES, SHARED_REPLIES)):
+        if topic and not _is_answerable(request):
             advice = (
                 f"the caller must choose a Response Topic below its Response Information, or below {SHARED_REPLIES}"
             )

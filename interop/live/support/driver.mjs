@@ -130,6 +130,7 @@ const steps = {
   countCompleted: () => new Set(completed.map(([value]) => value)).size,
   outage: (isOn) => void (isBroken = isOn),
   release: () => release(),
+  wait: (name) => sourceOf(name).wait(),
   stop: (name) => sourceOf(name).close(),
   async increment(topic, times) {
     while (times--) await db.update(topic, (count = 0) => count + 1)

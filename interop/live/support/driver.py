@@ -163,6 +163,9 @@ class Steps:
         await other.queue.put(topic, value)
         await other.close()
 
+    def wait(self, name: str) -> object:
+        return self.services[name].wait()
+
     def stop(self, name: str) -> object:
         return self.services[name].close()
 
