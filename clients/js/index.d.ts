@@ -81,7 +81,7 @@ export interface Database {
   serve<T = unknown>(filter: string, handler: Handler<T>, options?: ServeOptions): Service
   /** Returns a function that removes the listener. */
   on<E extends keyof DatabaseEvents>(event: E, listener: (detail: DatabaseEvents[E]) => void): () => void
-  /** Calls that have no answer yet fail. Queued writes remain only in a store: await `queue.flushed()` first. */
+  /** Calls that have no answer yet fail. So does this one if it discards queued writes, which only a store keeps. */
   close(): Promise<void>
 }
 
@@ -92,7 +92,7 @@ export interface Queue {
   delete(topic: string): Promise<void>
   /** The number of topics whose write is not confirmed yet. */
   readonly size: number
-  /** Resolves when `size` is 0, however long that takes. */
+  /** Resolves when `size` is 0, however long that takes. Fails if a write was refused or has expired since the last call. */
   flushed(): Promise<void>
 }
 

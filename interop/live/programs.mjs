@@ -182,7 +182,8 @@ async function behindThrottle(title, { rate, keepAlive = 2 }, action) {
         await call('connect', [addressOf(proxy.port)], { keepAlive, timeout: PATIENCE_MS })
         await call('get', 'none')
         proxy.rate = rate
-        await action({ kind, call, proxy }).finally(() => call('close'))
+        // An action may leave queued writes behind.
+        await action({ kind, call, proxy }).finally(() => call('close').catch(() => {}))
       }),
     )
     assert.deepEqual(

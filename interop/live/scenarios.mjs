@@ -168,7 +168,8 @@ async function playAll(kind) {
       console.error(`${message}\n  ${cause.message}`)
       process.exitCode = 1
     })
-    await client.call('close')
+    // A scenario may leave queued writes behind.
+    await client.attempt('close')
     await client.call('setClock', 0)
   }
 }

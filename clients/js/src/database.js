@@ -408,5 +408,6 @@ export class Database extends Emitter {
     await Promise.all([this.#link.close(), this.queue.settled, ...this.#kept.values()])
     const store = await this.#store?.catch(() => {})
     store?.close()
+    this.queue.checkClosed()
   }
 }

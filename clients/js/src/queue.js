@@ -1,6 +1,6 @@
 // Offline writes: the last one of each topic waits for a connection, and is sent with the time at which it was made.
 
-import { check, OutcomeUnknown, QUOTA_EXCEEDED, Superseded } from './errors.js'
+import { check, OutcomeUnknown, QUOTA_EXCEEDED, Refused, Superseded } from './errors.js'
 import { randomName } from './link.js'
 import { momentOf, timeOf } from './moment.js'
 import { takeOptions, warnOfOptions } from './options.js'
@@ -58,6 +58,9 @@ export class Queue extends Emitter {
   #direct = new Map()
   /** @type {Set<string>} the rows of the last sweep */
   #swept = new Set()
+  /** @type {Error | undefined} of the first write that was discarded since `flushed` last failed, unless a newer change has won */
+  #refusal
+  #flushing = 0
 
   /** @param {Parts} parts */
   constructor(parts) {
@@ -127,9 +130,22 @@ export class Queue extends Emitter {
   async flushed(options) {
     const { link, report } = this.#parts
     warnOfOptions(options, [], (text) => report('warning', text))
+    this.#flushing++
     await this.settled
     await this.until('step', () => !this.size || link.error)
-    if (this.size) throw link.error
+    const error = this.size ? link.error : this.#refusal
+    // All calls that have waited together get it.
+    if (!--this.#flushing) this.#refusal = undefined
+    if (error) throw error
+  }
+
+  /** Follows the end of the link. Fails if writes remain that no store keeps. */
+  checkClosed() {
+    if (this.#parts.store || !this.size) return
+    const [first] = this.entries.keys()
+    const wasSent = [...this.entries.values()].some(({ queued }) => queued.timestamp)
+    const advice = 'await queue.flushed() first, or connect with the option store'
+    throw new (wasSent ? OutcomeUnknown : Refused)(`queued writes are discarded (${this.size}), such as ${first}: ${advice}`)
   }
 
   /**
@@ -224,7 +240,10 @@ export class Queue extends Emitter {
         }
       }
       // A write that the program has replaced meanwhile is no loss.
-      if (error && isLatest()) report('refused', { topic, value: record?.value, error })
+      if (error && isLatest()) {
+        if (!(error instanceof Superseded)) this.#refusal ??= error
+        report('refused', { topic, value: record?.value, error })
+      }
       await this.#save(queued.id)
       if (!isLatest()) continue
       this.entries.delete(topic)

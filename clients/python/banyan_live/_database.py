@@ -332,7 +332,7 @@ class Database:
         return Events(buffer, copy)
 
     async def close(self) -> None:
-        """Calls that have no answer yet fail. Queued writes remain only in a store: await `queue.flushed()` first."""
+        """Calls that have no answer yet fail. So does this one if it discards queued writes, which only a store keeps."""
         self._closed = self._closed or asyncio.create_task(self._close())
         await asyncio.shield(self._closed)
 
@@ -350,6 +350,7 @@ class Database:
         await asyncio.gather(self.queue.finish(), *self._kept.values())
         if self._store:
             await self._store.close()
+        self.queue.check_closed()
 
     def _draft_of_put(self, topic: str, value: object, options: ValueOptions) -> Draft:
         draft = draft_of("put", topic, value, options)

@@ -99,6 +99,9 @@ class Queue:
         self._draft_of_put, self._count = draft_of_put, 0
         self._direct: dict[str, set[asyncio.Future[float]]] = {}
         """The unfinished direct writes."""
+        self._refusal: BanyanError | None = None
+        """Of the first write that was discarded since `flushed` last failed, unless a newer change has won."""
+        self._flushing = 0
         self._adding = asyncio.Lock()
         self._tasks: set[asyncio.Future[None]] = set()
         self.restored = self._spawn(self._restore())
@@ -119,11 +122,22 @@ class Queue:
         await self._add(draft_of("delete", topic, "", {}))
 
     async def flushed(self) -> None:
-        """Returns when `size` is 0, however long that takes."""
-        await asyncio.wait([self.restored])
-        await self.steps.until(lambda: not self.size or self._link.error)
-        if self.size and self._link.error:
-            raise self._link.error
+        """Returns when `size` is 0, however long that takes.
+
+        Fails if a write was refused or has expired since the last call.
+        """
+        self._flushing += 1
+        try:
+            await asyncio.wait([self.restored])
+            await self.steps.until(lambda: not self.size or self._link.error)
+        finally:
+            self._flushing -= 1
+        error = self._link.error if self.size else self._refusal
+        # All calls that have waited together get it.
+        if not self._flushing:
+            self._refusal = None
+        if error:
+            raise error
 
     @contextlib.asynccontextmanager
     async def turn(self, topics: Sequence[str], timeout: float | None) -> AsyncIterator[None]:
@@ -163,6 +177,14 @@ class Queue:
         """Follows the end of the link."""
         while self._tasks:
             await asyncio.wait(self._tasks)
+
+    def check_closed(self) -> None:
+        """Follows `finish`. Fails if writes remain that no store keeps."""
+        if self._store or not self.size:
+            return
+        kind = OutcomeUnknown if any(queued.timestamp for queued in self.entries.values()) else Refused
+        advice = "wait for queue.flushed() first, or connect with the option store"
+        raise kind(f"queued writes are discarded ({self.size}), such as {next(iter(self.entries))}: {advice}")
 
     def _spawn(self, work: Awaitable[None]) -> asyncio.Future[None]:
         task = asyncio.ensure_future(work)
@@ -279,6 +301,8 @@ class Queue:
                     session.connection.end(Answer(0, "the time of the cluster has changed"))
                     await self._pause(RETRY_S_MAX if link.session is session else 0)
                     continue
+                if not isinstance(error, Superseded):
+                    self._refusal = self._refusal or error
                 self._report("refused", queued.refused(error))
             if not error:
                 link.seen.add(topic, last)

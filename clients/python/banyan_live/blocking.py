@@ -332,7 +332,7 @@ class Database(_Reopening[aio.Database]):
         return Stream(events)
 
     def close(self) -> None:
-        """Calls that have no answer yet fail. Queued writes remain only in a store: call `queue.flushed()` first."""
+        """Calls that have no answer yet fail. So does this one if it discards queued writes, which only a store keeps."""
         atexit.unregister(self.close)
         self._begin = None
         if os.getpid() in self._by_process:
