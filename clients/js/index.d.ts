@@ -54,7 +54,10 @@ export interface Database {
   object<T = unknown>(topic: string, options?: Pick<QueryOptions, 'select'> & CallOptions): Promise<Row<T> | undefined>
   /** Follows the rows or groups of a view, until it is closed. */
   view<T = unknown, K = unknown>(name: string, options?: ViewOptions): LiveResult<ViewRow<T, K>>
-  /** Resolves when a majority of the nodes has the value on disk, and the connected copies show it. */
+  /**
+   * Resolves when a majority of the nodes has the value on disk, and the connected copies show it.
+   * Fails if it would delete a member that the schema of an open copy hides.
+   */
   put(topic: string, value: Value, options?: WriteOptions): Promise<Written>
   delete(topic: string, options?: WriteOptions): Promise<Written>
   /**
@@ -66,8 +69,8 @@ export interface Database {
   patch(topic: string, changes: object, options?: PatchOptions): Promise<Written>
   /** Runs `then` if all conditions hold, otherwise `else`: at one revision, all or nothing. */
   transaction(request: Transaction, options?: CallOptions): Promise<TransactionResult>
-  /** Prefer `edit`. Here `undefined` deletes the value, and content type, properties and expiry are replaced. */
-  update<T = any>(topic: string, change: Updater<T>, options?: ValueOptions & CallOptions): Promise<Written>
+  /** Another name for `edit`. */
+  update<T = any>(topic: string, change: Editor<T>, options?: ValueOptions & CallOptions): Promise<Written>
   /** Sends an event: it is delivered, but not stored as a value. */
   publish(topic: string, value: Value, options?: ValueOptions & CallOptions): Promise<void>
   /** The events from `ready` on. Those during a lost connection are missed. */
@@ -317,8 +320,6 @@ export interface Service {
   /** Lets running handlers finish, within the timeout. */
   close(): Promise<void>
 }
-
-export type Updater<T> = (value: T | undefined) => T | undefined | Promise<T | undefined>
 
 export interface CallOptions {
   /** ms */

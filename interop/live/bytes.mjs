@@ -56,9 +56,7 @@ async function check(kind) {
   await stock.subscribeAsync(kind, { nl: true })
   for (const seed of range(SEEDS)) {
     for (const { before, after, contentType, changes } of casesOf(seed)) {
-      for (const verb of [['setting', 'update'], ['setting', 'edit'], ...(changes ? [['patch']] : [])]) {
-        // In Python null is None, for which `update` deletes.
-        if (kind === 'python' && verb.includes('update') && String(before).trim() === 'null') continue
+      for (const verb of [['setting', 'edit'], ...(changes ? [['patch']] : [])]) {
         const name = `seed ${seed}: ${verb} of ${contentType} ${JSON.stringify(String(before))}`
         const userProperties = OWN[seed % OWN.length]
         await stock.publishAsync(kind, before, {
@@ -70,7 +68,6 @@ async function check(kind) {
         assert.equal((await attempt(...verb, kind, changes)).message, undefined, name)
         const [, payload, { properties }] = await written
         assert(payload.equals(Buffer.from(after)), `${name} became ${JSON.stringify(String(payload))}`)
-        if (verb.includes('update')) continue
         assert.equal(properties?.contentType, contentType, name)
         assert.deepEqual({ ...properties?.userProperties }, userProperties, name)
       }

@@ -146,14 +146,8 @@ test('a function is an empty event, and no value', () => {
   assert.throws(() => new Former(stored(' 1 ')).replacedBy('a', assert, {}), /cannot be empty/)
 })
 
-test('update writes numbers that it cannot tell apart, with a warning', () => {
-  const former = new Former(stored('[8949020000123456789,8949020000123456788]'))
-  const draft = former.replacedBy('a', former.value.slice(1), {})
-  assert(textOf(draft) === '[8949020000123457000]' && draft.doubt)
-})
-
 test('a new item does not inherit a repeated member of the former one', () => {
-  const former = new Former(stored('[{"name":"eve","name":"ana"}]'), true)
+  const former = new Former(stored('[{"name":"eve","name":"ana"}]'))
   assert.equal(
     textOf(former.editedTo('a', [{ name: 'bob' }, ...former.value], {})),
     '[{"name":"bob"},{"name":"eve","name":"ana"}]',

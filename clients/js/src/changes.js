@@ -1,6 +1,6 @@
 // The value that follows a stored one: by a function, or by a merge patch.
 
-import { check } from './errors.js'
+import { check, Refused } from './errors.js'
 import { isObject, Original } from './json.js'
 import { decode, draftOf, encode, extrasOf, isBytes } from './records.js'
 
@@ -18,18 +18,15 @@ export class Former {
   #record
   #original
 
-  /**
-   * @param {TopicRecord | undefined} record
-   * @param {boolean} [isExact] whether long integers become a BigInt, and the unchanged bytes must stay
-   */
-  constructor(record, isExact) {
+  /** @param {TopicRecord} [record] */
+  constructor(record) {
     this.#record = record
     this.isJson = isJson(record)
     try {
-      this.#original = this.isJson ? new Original(record?.text, isExact) : undefined
+      this.#original = this.isJson ? new Original(record?.text, true) : undefined
     } catch (error) {
       if (!(error instanceof RangeError)) throw error
-      check(!isExact, `${record?.topic} is nested too deeply: replace it with put()`)
+      throw new Refused(`${record?.topic} is nested too deeply: replace it with put()`)
     }
     /** @type {any} a copy, which the program may modify */
     this.value = this.#original ? this.#original.value : record && decode({ ...record, bytes: record.bytes.slice() })
@@ -109,23 +106,24 @@ function membersOf(values) {
 }
 
 /**
- * A warning if `draft` lacks a stored member that a schema has removed from `record`. No rule can tell a changed item from a new
- * one, so the items of an array count as one.
+ * Refuses the value `replacement` if it lacks a stored member that a schema has removed from `record`. No rule can tell a changed
+ * item from a new one, so the items of an array count as one.
  *
- * @type {(draft: Draft, record?: TopicRecord) => string | undefined}
+ * @type {(record: TopicRecord, replacement: unknown) => void}
  */
-export function hiddenLoss(draft, record) {
-  if (!record || record.issues) return undefined
-  const levels = [{ path: '', values: [[decode(record)], [record.value], [decode(draft)]] }]
+export function checkHidden(record, replacement) {
+  if (record.issues) return
+  const levels = [{ path: '', values: [[decode(record)], [record.value], [replacement]] }]
   for (const { path, values } of levels) {
     const [stored, seen, written] = values.map(membersOf)
     if (!stored || !seen || !written) continue
     for (const [name, members] of stored) {
       const [inSeen, inWritten] = [seen.get(name), written.get(name)]
-      if (!inSeen && !inWritten)
-        return `put() deletes members of ${draft.topic} that the schema hides, such as ${path}${name}: use edit() or patch() to keep them`
+      check(
+        inSeen || inWritten,
+        `a put would delete members of ${record.topic} that the schema hides, such as ${path}${name}: use edit() or patch()`,
+      )
       if (inSeen && inWritten) levels.push({ path: `${path}${name}.`, values: [members, inSeen, inWritten] })
     }
   }
-  return undefined
 }

@@ -1,6 +1,6 @@
 // The calls of a program, and the subscriptions that they share.
 
-import { Former, hiddenLoss, patchOf } from './changes.js'
+import { checkHidden, Former, patchOf } from './changes.js'
 import { FIXED } from './connection.js'
 import { Copy, MARKER } from './copy.js'
 import { check, ConditionFailed, Refused } from './errors.js'
@@ -11,7 +11,7 @@ import { Live } from './live.js'
 import { takeOptions, warnOfOptions } from './options.js'
 import { Questions } from './questions.js'
 import { Queue } from './queue.js'
-import { contentOf, draftOf, encode, VALUE_OPTIONS, withValue } from './records.js'
+import { contentOf, decode, draftOf, encode, VALUE_OPTIONS, withValue } from './records.js'
 import { Requests } from './requests.js'
 import { Service } from './service.js'
 import { Emitter, Stream } from './signals.js'
@@ -232,9 +232,13 @@ export class Database extends Emitter {
   /** @type {(topic: string, value: unknown, options: api.ValueOptions) => Draft} */
   #draftOfPut(topic, value, options) {
     const draft = draftOf('put', topic, value, options)
-    const loss = [...this.#checked].map((live) => hiddenLoss(draft, live.get(topic))).find(Boolean)
-    if (loss) this.#warn(loss)
+    this.#checkHidden(topic, () => decode(draft))
     return draft
+  }
+
+  /** @type {(topic: string, written: () => unknown) => void} */
+  #checkHidden(topic, written) {
+    for (const record of [...this.#checked].map((live) => live.get(topic))) if (record) checkHidden(record, written())
   }
 
   /** @type {api.Database['put']} */
@@ -293,7 +297,7 @@ export class Database extends Emitter {
   async edit(topic, change, options = {}) {
     options = takeOptions(options, EVENT_OPTIONS)
     return this.#replace(topic, options, async (record) => {
-      const former = new Former(record, true)
+      const former = new Former(record)
       const value = await change(former.value)
       check(value !== undefined, `${topic}: the function must return the new value, KEEP or DELETE`)
       if (value === KEEP) return undefined
@@ -309,25 +313,15 @@ export class Database extends Emitter {
     return this.#replace(topic, options, async (record) => {
       if (!record && !options.create)
         throw new ConditionFailed(`${topic} has no value to patch, see the option create: current revision 0`)
-      const former = new Former(record, true)
+      const former = new Former(record)
       check(!record || isObject(former.value), `${topic} is not a JSON object: replace it with put()`)
       return former.editedTo(topic, patched(former.value), options)
     })
   }
 
-  /** @type {(topic: string, change: api.Updater<any>, options?: api.WriteOptions) => Promise<api.Written>} */
-  async update(topic, change, options = {}) {
-    options = takeOptions(options, EVENT_OPTIONS)
-    return this.#replace(topic, options, async (record) => {
-      const former = new Former(record)
-      const value = await change(former.value)
-      check(value !== KEEP && value !== DELETE, 'KEEP and DELETE are for edit()')
-      if (value !== undefined) return former.replacedBy(topic, value, options)
-      check(JSON.stringify(former.value) === JSON.stringify(record?.value), 'the function must return the value')
-      if (record)
-        this.#warn(`update() deletes ${topic}, because its function has returned nothing: use edit() with KEEP or DELETE`)
-      return draftOf('delete', topic, '', options)
-    })
+  /** @type {Database['edit']} */
+  update(topic, change, options) {
+    return this.edit(topic, change, options)
   }
 
   /** @type {api.Database['transaction']} */
@@ -336,7 +330,11 @@ export class Database extends Emitter {
     check(isObject(request), 'a transaction must be an object with if, then and else')
     const [bytes, , doubt] = encode(request)
     if (doubt) this.#warn(doubt)
-    const operations = [request.then, request.else].flat().flatMap((operation) => Object.values(operation ?? {}))
+    const branches = [request.then, request.else].flat()
+    for (const { topic, json } of branches.map((operation) => Object(operation?.put))) {
+      this.#checkHidden(topic, () => JSON.parse(new Original().spell(json ?? null)))
+    }
+    const operations = branches.flatMap((operation) => Object.values(operation ?? {}))
     const topics = [request.if, operations].flat().flatMap((part) => Object(part).topic ?? [])
     const answer = await this.queue.inTurn(topics, options, async () => {
       await this.#link.wait(this.#writer.drained(), options)

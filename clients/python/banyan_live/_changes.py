@@ -26,20 +26,17 @@ KEEP, DELETE = Marker.KEEP, Marker.DELETE
 class Former:
     """A stored value that a program is about to change."""
 
-    def __init__(self, record: TopicRecord[Any] | None, *, is_exact: bool) -> None:
-        """With `is_exact`, the unchanged bytes must stay."""
+    def __init__(self, record: TopicRecord[Any] | None) -> None:
         self.value: Any = record and decode(record.bytes, record.content_type)
         """A copy, which the program may modify."""
         self._record, self._original = record, None
         # Text that is not JSON is its own value.
         if record and not isinstance(self.value, bytes) and self.value != record.text:
             try:
-                self._original = Original(record.text, is_exact=is_exact)
+                self._original = Original(record.text)
             except RecursionError:
-                if is_exact:
-                    raise Refused(f"{record.topic} is nested too deeply: replace it with put()") from None
-            else:
-                self.value = self._original.value
+                raise Refused(f"{record.topic} is nested too deeply: replace it with put()") from None
+            self.value = self._original.value
 
     def replaced_by(self, topic: str, value: object, options: ValueOptions, *, quotes_text: bool = False) -> Draft:
         """As for a put, but the unchanged parts of the payload keep their bytes."""
@@ -101,28 +98,26 @@ def _members_of(values: list[Any]) -> dict[str, list[Any]] | None:
     return members
 
 
-def hidden_loss(draft: Draft, record: TopicRecord[Any] | None) -> str | None:
-    """A warning if `draft` lacks a stored member that a schema has removed from `record`.
+def check_hidden(record: TopicRecord[Any], replacement: object) -> None:
+    """Refuses the value `replacement` if it lacks a stored member that a schema has removed from `record`.
 
     No rule can tell a changed item from a new one, so the items of an array count as one.
     """
-    if not record or record.issues:
-        return None
+    if record.issues:
+        return
     try:
         seen = json.loads(encode([record.value])[0])
     except (Refused, RecursionError):
         # Such a value cannot be written back.
-        return None
-    stored, written = decode(record.bytes, record.content_type), decode(draft.payload, draft.content_type)
-    levels = [("", [stored], seen, [written])]
+        return
+    levels = [("", [decode(record.bytes, record.content_type)], seen, [replacement])]
     for path, *values in levels:
         in_stored, in_seen, in_written = map(_members_of, values)
         if in_stored is None or in_seen is None or in_written is None:
             continue
         for name, members in in_stored.items():
             if name not in in_seen and name not in in_written:
-                advice = "use edit() or patch() to keep them"
-                return f"put() deletes members of {draft.topic} that the schema hides, such as {path}{name}: {advice}"
+                members_text = f"members of {record.topic} that the schema hides, such as {path}{name}"
+                raise Refused(f"a put would delete {members_text}: use edit() or patch()")
             if name in in_seen and name in in_written:
                 levels.append((f"{path}{name}.", members, in_seen[name], in_written[name]))
-    return None

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import inspect
+import json
 import math
 import random
 from collections.abc import Awaitable, Callable, Mapping, Sequence
@@ -10,7 +11,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Literal, Self, TypeVar, Unpack, get_args, overload
 
-from ._changes import DELETE, KEEP, Former, Marker, hidden_loss, patch_of
+from ._changes import DELETE, KEEP, Former, check_hidden, patch_of
 from ._connection import Received
 from ._copy import MARKER, Copy
 from ._errors import ConditionFailed, Refused, Unavailable
@@ -37,7 +38,7 @@ from ._options import (
 )
 from ._questions import Questions
 from ._queue import Queue
-from ._records import Draft, Message, TopicRecord, draft_of, encode, event_of
+from ._records import Draft, Message, TopicRecord, decode, draft_of, encode, event_of
 from ._requests import Requests
 from ._result import LiveResult
 from ._rows import Result, Row, ViewRow
@@ -205,7 +206,8 @@ class Database:
     def put(self, topic: str, value: object, **options: Unpack[WriteOptions]) -> Call[Written]:
         """Returns when a majority of the nodes has the value on disk, and the connected copies show it.
 
-        Strings are written as text, bytes as they are, and all else as JSON.
+        Strings are written as text, bytes as they are, and all else as JSON. Fails if it would delete a member that
+        the schema of an open copy hides.
         """
         return self._write_in_turn(self._draft_of_put(topic, value, options), options)
 
@@ -247,24 +249,8 @@ class Database:
             raise Refused("a patch must be an object, in which None removes a member")
         return self._replace(topic, patch_of(changes, partial(self._report, "warning")), draft, options)
 
-    @eager
-    def update(self, topic: str, change: Callable[[Any], object], **options: Unpack[EventOptions]) -> Call[Written]:
-        """Prefer `edit`. Here `None` deletes the value, and content type, properties and expiry are replaced."""
-        options = take_options(options)
-
-        def draft(record: TopicRecord[Any] | None, former: Former, value: object) -> Draft:
-            if isinstance(value, Marker):
-                raise Refused("KEEP and DELETE are for edit()")
-            if value is not None:
-                return former.replaced_by(topic, value, options)
-            if record and former.value != record.value:
-                raise Refused("the function must return the value; None would delete it")
-            if record:
-                advice = "use edit() with KEEP or DELETE"
-                self._report("warning", f"update() deletes {topic}, because its function has returned None: {advice}")
-            return draft_of("delete", topic, "", options)
-
-        return self._replace(topic, change, draft, options, is_exact=False)
+    update = edit
+    """Another name for `edit`."""
 
     @eager
     def transaction(self, request: Mapping[str, Any], *, timeout: float | None = None) -> Call[TransactionResult]:
@@ -277,6 +263,10 @@ class Database:
         body, _, doubt = encode(dict(request))
         if doubt:
             self._report("warning", doubt)
+        sent = json.loads(body) if self._checked else {}
+        for put in (operation.get("put") for name in ("then", "else") for operation in sent.get(name, [])):
+            if isinstance(put, dict):
+                self._check_hidden(str(put.get("topic")), partial(put.get, "json"))
         return self._transact(topics, body, timeout)
 
     async def _transact(self, topics: Sequence[str], body: bytes, timeout: float | None) -> TransactionResult:
@@ -354,9 +344,13 @@ class Database:
 
     def _draft_of_put(self, topic: str, value: object, options: ValueOptions) -> Draft:
         draft = draft_of("put", topic, value, options)
-        if loss := next(filter(None, (hidden_loss(draft, live.get(topic)) for live in self._checked.values())), None):
-            self._report("warning", loss)
+        self._check_hidden(topic, lambda: decode(draft.payload, draft.content_type))
         return draft
+
+    def _check_hidden(self, topic: str, written: Callable[[], object]) -> None:
+        for live in self._checked.values():
+            if record := live.get(topic):
+                check_hidden(record, written())
 
     async def _write_in_turn(self, draft: Draft, options: WriteOptions) -> Written:
         check_options(options, WriteOptions)
@@ -376,8 +370,6 @@ class Database:
         change: Callable[[Any], object],
         draft_for: Callable[[TopicRecord[Any] | None, Former, object], Draft | None],
         options: EventOptions,
-        *,
-        is_exact: bool = True,
     ) -> Written:
         """Writes the draft for the result of `change`, and starts again if another write came first."""
         check_topic(topic)
@@ -389,7 +381,7 @@ class Database:
                 if copy and (self._store or any(known.expires_at for known in copy.records.values())):
                     copy.refresh()
                 record = await self.get(topic, timeout=timeout)
-                former, revision = Former(record, is_exact=is_exact), record.revision if record else 0
+                former, revision = Former(record), record.revision if record else 0
                 value = change(former.value)
                 if not (draft := draft_for(record, former, await value if inspect.isawaitable(value) else value)):
                     return Written(revision, applied=False)

@@ -40,11 +40,10 @@ class Part:
 class Original:
     """A stored JSON text, which must be valid. Without one, it writes compact JSON."""
 
-    def __init__(self, text: str = "", *, is_exact: bool = False) -> None:
-        """With `is_exact`, it fails rather than write the unchanged parts anew."""
+    def __init__(self, text: str = "") -> None:
         self.doubt: str | None = None
         """A warning about a part that `spell` could not write exactly."""
-        self._text, self._at, self._is_exact = text, 0, is_exact
+        self._text, self._at = text, 0
         self._parts: dict[int, Part] = {}
         """Finds the objects of `value` by their identity, wherever a program moves them."""
         self._root = self._read(0, self._next()) if text else Part("")
@@ -88,7 +87,8 @@ class Original:
         try:
             return self._root.before + self._write(value, self._root) + self._root.after
         except RecursionError:
-            if self._is_exact:
+            # The unchanged parts of a stored text must keep their bytes.
+            if self._text:
                 raise
             # The built-in writer reaches deeper.
             return json.dumps(value, default=self._plain, allow_nan=False, ensure_ascii=False, separators=(",", ":"))

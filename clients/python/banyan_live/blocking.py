@@ -321,9 +321,8 @@ class Database(_Reopening[aio.Database]):
         """Writes the result of `change`: a value, `KEEP` or `DELETE`. Starts again if another write came first."""
         return _wait(lambda: self._inner.edit(topic, lambda value: in_thread(lambda: change(value)), **options))
 
-    def update(self, topic: str, change: Callable[[Any], object], **options: Unpack[EventOptions]) -> aio.Written:
-        """Prefer `edit`. Here `None` deletes the value, and content type, properties and expiry are replaced."""
-        return _wait(lambda: self._inner.update(topic, lambda value: in_thread(lambda: change(value)), **options))
+    update = edit
+    """Another name for `edit`."""
 
     def events(self, filter: str) -> Stream[aio.Message[Any]]:
         """Returns when it has subscribed."""

@@ -135,7 +135,6 @@ const steps = {
   async increment(topic, times) {
     while (times--) await db.update(topic, (count = 0) => count + 1)
   },
-  clear: (topic) => db.update(topic, () => undefined),
   modify: (topic) => db.update(topic, (list) => void list.pop()),
   burst: async (topic, count) =>
     new Set(

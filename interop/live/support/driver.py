@@ -173,9 +173,6 @@ class Steps:
         for _ in range(times):
             await self.db.update(topic, lambda count: (count or 0) + 1)
 
-    def clear(self, topic: str) -> object:
-        return self.db.update(topic, lambda _: None)
-
     def modify(self, topic: str) -> object:
         return self.db.update(topic, list.clear)
 
