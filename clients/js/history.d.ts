@@ -22,6 +22,8 @@ export interface HistoryOptions extends CallOptions {
   limit?: number
   /** The `next` of a call with the same selection. */
   cursor?: string
+  /** Accepts a result that is `partial` or `truncated`. Otherwise the call fails with `PartialResult`. */
+  allowPartial?: boolean
 }
 
 export interface StepOptions extends HistoryOptions {

@@ -154,6 +154,8 @@ export interface QueryOptions {
   groupBy?: string
   /** The path of the numbers for `sum`, `min` and `max` in `groups`. */
   total?: string
+  /** Accepts a result without the objects that are too large to judge. Otherwise the query ends with `PartialResult`. */
+  allowPartial?: boolean
 }
 
 export interface ViewOptions {
@@ -374,6 +376,8 @@ export class OutcomeUnknown extends BanyanError {}
 
 /** A queued write has lost against a newer change of its topic. */
 export class Superseded extends BanyanError {}
+/** A history or a query cannot give the whole result, and the call has no `allowPartial`. */
+export class PartialResult extends BanyanError {}
 /** No answer to a request has arrived in time. It may have been handled, or still be. */
 export class NoAnswer extends OutcomeUnknown {}
 /** The handler of a request, or that of a service in its last attempt, has thrown an error with this name and message. */

@@ -28,6 +28,10 @@ export class Superseded extends BanyanError {
   name = 'Superseded'
 }
 
+export class PartialResult extends BanyanError {
+  name = 'PartialResult'
+}
+
 export class NoAnswer extends OutcomeUnknown {
   name = 'NoAnswer'
 }

@@ -1,6 +1,6 @@
 // Earlier values. It is an entry point of its own, so that other programs do not load it.
 
-import { check } from './errors.js'
+import { check, PartialResult } from './errors.js'
 import { exchange } from './exchange.js'
 import { takeOptions } from './options.js'
 import { contentOf, sizeOf, withValue } from './records.js'
@@ -9,7 +9,7 @@ import { checkTopic } from './topics.js'
 /** @import * as api from '../history.js' */
 /** @import { Database } from '../index.js' */
 
-const OPTIONS = ['fromTime', 'toTime', 'since', 'until', 'where', 'order', 'limit', 'cursor', 'timeout', 'signal']
+const OPTIONS = ['fromTime', 'toTime', 'since', 'until', 'where', 'order', 'limit', 'cursor', 'allowPartial', 'timeout', 'signal']
 /** Writes on the same connection wait behind a page. */
 const PAGE_ITEMS = 1000
 const REQUEST_BYTES_MAX = 65_536
@@ -63,7 +63,7 @@ function packetOf({ topic, payload: text, payload_base64: base64, content_type: 
  * @returns {Promise<api.Past<T>>}
  */
 async function read(db, filter, query, options, itemsOf) {
-  const { fromTime: from, toTime: to, limit = Infinity, timeout, signal, ...others } = options
+  const { fromTime: from, toTime: to, limit = Infinity, allowPartial, timeout, signal, ...others } = options
   const { link } = Object(db)
   check(link, 'the first argument must be the result of connect()')
   checkTopic(filter, true)
@@ -72,10 +72,18 @@ async function read(db, filter, query, options, itemsOf) {
   query = { ...query, ...others, from, to, [/[+#]/.test(filter) ? 'filter' : 'topic']: filter }
   check(sizeOf(query) < REQUEST_BYTES_MAX, 'the options exceed 64 KiB: shorten them')
   const items = []
+  let truncated = false
   for (;;) {
     query.limit = Math.min(limit - items.length, PAGE_ITEMS)
     const page = JSON.parse(await exchange(link, '$db/history', JSON.stringify(query), { timeout, signal }))
-    const { revision, horizon, partial = false, truncated = false, next } = page
+    const { revision, horizon, partial = false, next } = page
+    truncated ||= Boolean(page.truncated)
+    if ((partial || truncated) && !allowPartial) {
+      const gap = truncated
+        ? `the history is complete only from ${dateOf(horizon.time).toISOString()} on: begin later`
+        : 'it also matches topics without a history: narrow the filter'
+      throw new PartialResult(`${filter}: ${gap}. To accept a part, pass allowPartial`)
+    }
     items.push(...itemsOf(page))
     for (const { topic, timestamp } of page.items ?? []) link.seen.add(topic, timestamp / 1000)
     if (!next || items.length >= limit) {

@@ -10,6 +10,7 @@ export {
   NoAnswer,
   NotAllowed,
   OutcomeUnknown,
+  PartialResult,
   Refused,
   Superseded,
   Unavailable,

@@ -33,6 +33,7 @@ function copyOf(value, copies = new Map()) {
 export function takeOptions(options, known) {
   check(typeof options === 'object' && options, 'options must be an object')
   check((options.timeout ?? 1) > 0, 'timeout must be a positive number of ms')
+  check(typeof (Object(options).allowPartial ?? false) === 'boolean', 'allowPartial must be true or false')
   check(!('where' in options) || known.includes('where'), 'where is not an option of this call: use query() or queryOnce()')
   for (const name in options) check(known.includes(name), `${name} is not an option: use ${known.join(', ')}`)
   const given = Object(options)

@@ -1,18 +1,28 @@
 // A live query. Each message takes its result from one true state to the next.
 
-import { check, NotAllowed, refusalOf, Refused } from './errors.js'
+import { check, NotAllowed, PartialResult, refusalOf, Refused } from './errors.js'
 import { parseExactly } from './json.js'
 import { reuse } from './keys.js'
 import { encode, METADATA_BYTES_MAX } from './records.js'
 import { EMPTY, Subscription } from './subscription.js'
 import { checkTopic } from './topics.js'
 
-/** @import { QueryOptions } from '../index.js' */
+/** @import { Doubt, QueryOptions } from '../index.js' */
 /** @import { Parts } from './subscription.js' */
 
-export const QUERY_OPTIONS = ['where', 'params', 'orderBy', 'order', 'after', 'limit', 'select', 'count', 'groupBy', 'total']
+export const QUERY_OPTIONS = ['where', 'params', 'orderBy', 'order', 'after', 'limit', 'select', 'count', 'groupBy', 'total', 'allowPartial']
 /** Contains the characters that JSON permits and a string of MQTT does not [MQTT-1.5.4]. */
 const UNSAFE = /[\x7f-\x9f\ud800-\uffff]/g
+/** The cause of a doubt about an object that the node has not read. A value of another type just fails its comparison. */
+const TOO_LARGE = /^the query needs more than/
+
+/** @type {(mismatched: number, doubts: Doubt[]) => string | undefined} why a result may lack objects */
+function gapOf(mismatched, doubts) {
+  const large = doubts.find(({ cause }) => TOO_LARGE.test(cause))
+  if (large) return `${large.topic} is too large to judge: ${large.cause}`
+  // A node names only the first doubts.
+  if (mismatched > doubts.length) return `${mismatched} objects cannot be judged, such as ${doubts[0]?.topic}: ${doubts[0]?.cause}`
+}
 
 /**
  * Removes the entries of `removed` and `changed`, and inserts the latter at their indexes, which ascend.
@@ -35,15 +45,17 @@ function updated(former, idOf, removed, changed) {
 
 export class Query extends Subscription {
   #question
+  #allowsPartial
 
   /**
    * @param {Parts} parts
    * @param {string} filter
    * @param {QueryOptions} options
    */
-  constructor(parts, filter, { orderBy, groupBy, ...others }) {
+  constructor(parts, filter, { orderBy, groupBy, allowPartial, ...others }) {
     super(parts, `query ${filter}`, 'the node has not finished the scan: narrow the filter, or raise timeout')
     checkTopic(filter, true)
+    this.#allowsPartial = allowPartial
     const given = Object.entries({ filter, ...others, order_by: orderBy, group_by: groupBy })
     const [bytes, , doubt] = encode(Object.fromEntries(given.filter(([, value]) => value !== null)))
     if (doubt) parts.warn(doubt)
@@ -72,6 +84,8 @@ export class Query extends Subscription {
     if (message.error) return this.#fail(message.error)
     const { revision, reset, count, mismatched = 0, removed, groups = [], removed_groups: removedGroups = [] } = message
     const { after, doubts = [] } = message
+    const gap = !this.#allowsPartial && gapOf(mismatched, doubts)
+    if (gap) return this.end(new PartialResult(`${this.label}: ${gap}. To accept a part, pass allowPartial`))
     const former = this.result ?? EMPTY
     /** @type {any[]} keys and totals are doubles in the node too */
     const items = parseExactly(text, message).items

@@ -47,6 +47,10 @@ class Superseded(BanyanError):
     """A queued write has lost against a newer change of its topic."""
 
 
+class PartialResult(BanyanError):
+    """A history or a query cannot give the whole result, and the call has no `allow_partial`."""
+
+
 class NoAnswer(OutcomeUnknown):
     """No answer to a request has arrived in time. It may have been handled, or still be."""
 

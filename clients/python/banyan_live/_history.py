@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Any, Generic, TypeVar
 
-from ._errors import Refused
+from ._errors import PartialResult, Refused
 from ._exchange import Exchange
 from ._link import Link
 from ._options import HistoryOptions
@@ -120,6 +120,7 @@ async def read_past(
     check_topic(filter, is_filter=True)
     query = {**query, **options, "filter" if "+" in filter or "#" in filter else "topic": filter}
     limit, timeout = query.get("limit"), query.pop("timeout", None)
+    allows_partial, truncated = query.pop("allow_partial", False), False
     if limit is not None and not (isinstance(limit, int) and limit > 0):
         raise Refused("limit must be a positive whole number")
     for name in ("from", "to"):
@@ -133,11 +134,18 @@ async def read_past(
         if len(body := json.dumps(query, default=str).encode()) > REQUEST_BYTES_MAX:
             raise Refused("the options exceed 64 KiB: shorten them")
         page = await Exchange(link, "$db/history", body).answer(timeout)
+        horizon = Horizon(page["horizon"]["revision"], _time_of(page["horizon"]["time"]))
+        partial, truncated = page.get("partial", False), truncated or page.get("truncated", False)
+        if (partial or truncated) and not allows_partial:
+            gap = (
+                f"the history is complete only from {horizon.time.isoformat()} on: begin later"
+                if truncated
+                else "it also matches topics without a history: narrow the filter"
+            )
+            raise PartialResult(f"{filter}: {gap}. To accept a part, pass allow_partial")
         items.extend(items_of(page))
         for item in page.get("items", []):
             link.seen.add(item["topic"], item["timestamp"] / 1e6)
         if not page["next"] or len(items) >= (limit or math.inf):
-            horizon = Horizon(page["horizon"]["revision"], _time_of(page["horizon"]["time"]))
-            partial, truncated = page.get("partial", False), page.get("truncated", False)
             return Past(items, page["revision"], horizon, partial, page["next"], truncated)
         query["cursor"] = page["next"]

@@ -86,6 +86,8 @@ class HistoryOptions(TypedDict, total=False):
     """The largest number of items. Without it, the call returns all."""
     cursor: str | None
     """The `next` of a call with the same selection."""
+    allow_partial: bool
+    """Accepts a result that is `partial` or `truncated`. Otherwise the call fails with `PartialResult`."""
     timeout: float
     """Of each page."""
 
@@ -113,6 +115,8 @@ class QueryOptions(TypedDict, total=False):
     """A path. `groups` has one entry for each of its values."""
     total: str | None
     """The path of the numbers for `sum`, `min` and `max` in `groups`."""
+    allow_partial: bool
+    """Accepts a result without the objects that are too large to judge. Otherwise it ends with `PartialResult`."""
 
 
 class ViewOptions(TypedDict, total=False):
@@ -139,6 +143,8 @@ def check_options(options: Mapping[str, object], kind: type) -> None:
         if name not in kind.__annotations__:
             raise Refused(f"{name} is not an option: use {', '.join(kind.__annotations__)}")
     check_timeout(options.get("timeout"))
+    if not isinstance(options.get("allow_partial"), bool | None):
+        raise Refused("allow_partial must be True or False")
     if not isinstance(options.get("tls"), ssl.SSLContext | None):
         raise Refused("tls must be an ssl.SSLContext; for the authorities of the system, use mqtts:// alone")
 

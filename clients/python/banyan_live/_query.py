@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, TypeVar
 
 from ._connection import Answer, Received
-from ._errors import NotAllowed, Refused, refusal_of
+from ._errors import NotAllowed, PartialResult, Refused, refusal_of
 from ._records import METADATA_BYTES_MAX, encode
 from ._rows import Doubt, Result, Row, group_of, reuse, reuse_all
 from ._subscription import Attempt, Parts, Subscription
@@ -17,6 +17,19 @@ T = TypeVar("T")
 
 # Contains the characters that JSON permits and a string of MQTT does not [MQTT-1.5.4].
 UNSAFE = re.compile("[\x7f-\x9f\ue000-\U0010ffff]")
+# The cause of a doubt about an object that the node has not read. A value of another type just fails its comparison.
+TOO_LARGE = "the query needs more than"
+
+
+def _gap_of(mismatched: int, doubts: Sequence[Doubt]) -> str | None:
+    """Why a result may lack objects."""
+    if large := next((doubt for doubt in doubts if doubt.cause.startswith(TOO_LARGE)), None):
+        return f"{large.topic} is too large to judge: {large.cause}"
+    # A node names only the first doubts.
+    if mismatched > len(doubts):
+        examples = "".join(f", such as {doubt.topic}: {doubt.cause}" for doubt in doubts[:1])
+        return f"{mismatched} objects cannot be judged{examples}"
+    return None
 
 
 def _updated(
@@ -39,6 +52,8 @@ class Query(Subscription):
         delay = "the node has not finished the scan: narrow the filter, or raise timeout"
         super().__init__(parts, f"query {filter}", delay)
         check_topic(filter, is_filter=True)
+        options = dict(options)
+        self._allows_partial = options.pop("allow_partial", False)
         body, _, doubt = encode({"filter": filter} | {name: one for name, one in options.items() if one is not None})
         if doubt:
             parts.warn(doubt)
@@ -76,6 +91,8 @@ class Query(Subscription):
         )
         doubts = tuple(Doubt(doubt["topic"], doubt["cause"]) for doubt in update.get("doubts", []))
         count, mismatched = update["count"], update.get("mismatched", 0)
+        if not self._allows_partial and (gap := _gap_of(mismatched, doubts)):
+            return self.end(PartialResult(f"{self._label}: {gap}. To accept a part, pass allow_partial"))
         self._show(Result(rows, groups, count, mismatched, update["revision"], doubts, update.get("after")))
 
     def _fail(self, problem: dict[str, Any]) -> None:
