@@ -118,12 +118,15 @@ const EXACT = {
   'raw JSON': [JSON.rawJSON?.('1.10') ?? 1],
   'half of a character in JSON': ['\ud800'],
 }
-for (const [name, value] of Object.entries({ ...LOSSY, ...EXACT })) {
-  test(`${name}: the payload is that of JSON.stringify, with a warning for a loss`, () => {
-    for (const draft of [draftOf('put', 'a', value, {}), new Former(stored('{"z":[0]}')).replacedBy('a', value, {})]) {
-      assert.equal(textOf(draft), JSON.stringify(value))
-      assert.equal(Boolean(draft.doubt), name in LOSSY)
-    }
+const WRITERS = [(value) => draftOf('put', 'a', value, {}), (value) => new Former(stored('{"z":[0]}')).replacedBy('a', value, {})]
+for (const [name, value] of Object.entries(LOSSY)) {
+  test(`${name}: the value is refused`, () => {
+    for (const write of WRITERS) assert.throws(() => write(value), { name: 'Refused' })
+  })
+}
+for (const [name, value] of Object.entries(EXACT)) {
+  test(`${name}: the payload is that of JSON.stringify`, () => {
+    for (const write of WRITERS) assert.equal(textOf(write(value)), JSON.stringify(value))
   })
 }
 
@@ -135,15 +138,14 @@ test('numbers that are not finite, collections and cycles are refused', () => {
   }
 })
 
-test('half of a character in a text or a property is replaced, with a warning', () => {
-  const [text, property] = [draftOf('put', 'a', 'a\ud83d', {}), draftOf('put', 'a', 1, { properties: { note: '\ud83d' } })]
-  assert.equal(textOf(text), 'a\ufffd')
-  assert(text.doubt && property.doubt)
+test('half of a character in a text or a property is refused', () => {
+  assert.throws(() => draftOf('put', 'a', 'a\ud83d', {}), /half of a character/)
+  assert.throws(() => draftOf('put', 'a', 1, { properties: { note: '\ud83d' } }), /halves of characters/)
 })
 
-test('a function is an empty event, and no value', () => {
-  assert.equal(textOf(draftOf('event', 'a', assert, {})), '')
-  assert.throws(() => new Former(stored(' 1 ')).replacedBy('a', assert, {}), /cannot be empty/)
+test('a function is neither an event nor a value', () => {
+  assert.throws(() => draftOf('event', 'a', assert, {}), /contains a function/)
+  assert.throws(() => new Former(stored(' 1 ')).replacedBy('a', assert, {}), /contains a function/)
 })
 
 test('a new item does not inherit a repeated member of the former one', () => {
@@ -154,7 +156,7 @@ test('a new item does not inherit a repeated member of the former one', () => {
   )
 })
 
-test('Python writes the payloads of json.dumps, with a warning for a loss', () => {
+test('Python writes the payloads of json.dumps, and refuses a loss', () => {
   const folder = import.meta.dirname
   execFileSync('python3', [`${folder}/support/values.py`], {
     env: { ...process.env, PYTHONPATH: `${folder}/../../clients/python` },

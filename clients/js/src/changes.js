@@ -13,6 +13,10 @@ const isJson = (record) =>
   !isBytes(record.value) &&
   (typeof record.value !== 'string' || record.value.trim() !== record.text.trim())
 
+/** @param {unknown} value may be the result of `{ ...text }` */
+export const isSpreadText = (value) =>
+  isObject(value) && [0, 1, 2].every((at) => typeof value[at] === 'string' && value[at].length === 1)
+
 /** A stored value that a program is about to change. */
 export class Former {
   #record
@@ -70,18 +74,17 @@ export class Former {
 /**
  * Returns a function that applies a merge patch (RFC 7396). It shares no object with `patch`, which the caller may reuse.
  *
- * @type {(patch: any, warn: (text: string) => void) => (target: unknown) => unknown}
+ * @type {(patch: any) => (target: unknown) => unknown}
  */
-export function patchOf(patch, warn) {
+export function patchOf(patch) {
   if (!isObject(patch) || typeof patch.toJSON === 'function') {
-    const [bytes, , doubt] = encode({ patch })
-    if (doubt) warn(doubt)
+    const [bytes] = encode({ patch })
     const { value } = new Original(new TextDecoder().decode(bytes), true)
     return () => value.patch
   }
   const changes = Object.entries(patch)
     .filter(([, value]) => value !== undefined)
-    .map(([name, value]) => ({ name, patched: value === null ? undefined : patchOf(value, warn) }))
+    .map(([name, value]) => ({ name, patched: value === null ? undefined : patchOf(value) }))
   return (target) => {
     const members = new Map(isObject(target) ? Object.entries(target) : [])
     for (const { name, patched } of changes) {

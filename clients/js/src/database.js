@@ -1,6 +1,6 @@
 // The calls of a program, and the subscriptions that they share.
 
-import { checkHidden, Former, patchOf } from './changes.js'
+import { checkHidden, Former, isSpreadText, patchOf } from './changes.js'
 import { FIXED } from './connection.js'
 import { Copy, MARKER } from './copy.js'
 import { check, ConditionFailed, Refused } from './errors.js'
@@ -32,6 +32,7 @@ const UNREAD_EVENTS_MAX = 100_000
 const SYNC_MS = 3_600_000
 /** So many different warnings are logged only once. */
 const WARNINGS_MAX = 100
+const SPREAD_TEXT = 'an object has one member for each character: was a text that is not JSON spread into it?'
 
 /** @extends {Emitter<api.DatabaseEvents>} */
 export class Database extends Emitter {
@@ -233,6 +234,7 @@ export class Database extends Emitter {
   #draftOfPut(topic, value, options) {
     const draft = draftOf('put', topic, value, options)
     this.#checkHidden(topic, () => decode(draft))
+    if (isSpreadText(value)) this.#warn(SPREAD_TEXT)
     return draft
   }
 
@@ -260,7 +262,6 @@ export class Database extends Emitter {
 
   /** @type {(draft: Draft, options: api.CallOptions, controls: ReturnType<typeof controlsOf>) => Promise<api.Written>} */
   async #write(draft, options, controls) {
-    if (draft.doubt) this.#warn(draft.doubt)
     const written = await this.#writer.write(draft, true, controls, options)
     const shown = this.#copiesOf(draft.topic).map((copy) =>
       copy.show(draft.topic, written.revision, written.applied && !draft.bytes.length),
@@ -309,7 +310,7 @@ export class Database extends Emitter {
   async patch(topic, changes, options = {}) {
     check(isObject(changes), 'a patch must be an object, in which null removes a member')
     options = takeOptions(options, [...EVENT_OPTIONS, 'create'])
-    const patched = patchOf(changes, this.#warn)
+    const patched = patchOf(changes)
     return this.#replace(topic, options, async (record) => {
       if (!record && !options.create)
         throw new ConditionFailed(`${topic} has no value to patch, see the option create: current revision 0`)
@@ -328,8 +329,7 @@ export class Database extends Emitter {
   async transaction(request, options = {}) {
     options = takeOptions(options, CALL_OPTIONS)
     check(isObject(request), 'a transaction must be an object with if, then and else')
-    const [bytes, , doubt] = encode(request)
-    if (doubt) this.#warn(doubt)
+    const [bytes] = encode(request)
     const branches = [request.then, request.else].flat()
     for (const { topic, json } of branches.map((operation) => Object(operation?.put))) {
       this.#checkHidden(topic, () => JSON.parse(new Original().spell(json ?? null)))
@@ -353,7 +353,6 @@ export class Database extends Emitter {
 
   /** @type {(draft: Draft, options: api.CallOptions) => Promise<unknown>} */
   #publish(draft, options) {
-    if (draft.doubt) this.#warn(draft.doubt)
     // Keeps its place among the writes.
     return this.queue.inTurn([], options, () => this.#writer.write(draft, false, {}, options))
   }

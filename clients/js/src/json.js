@@ -1,6 +1,6 @@
-// JSON without silent loss: each loss is refused or reported, and the unchanged parts of a stored text keep their bytes.
+// JSON without silent loss: each loss is refused, and the unchanged parts of a stored text keep their bytes.
 
-import { check } from './errors.js'
+import { check, Refused } from './errors.js'
 
 /**
  * A value within a text. `before` has the blanks and the name before it, `after` the blanks behind it.
@@ -33,8 +33,6 @@ const whole = ({ before, text, after }) => before + text + after
 
 /** A stored JSON text. Without one, it writes as `JSON.stringify` does. */
 export class Original {
-  /** @type {string | undefined} a warning about a part that `spell` could not write exactly */
-  doubt
   #text
   #at = 0
   #hasBigInts
@@ -128,20 +126,15 @@ export class Original {
    * @type {(value: any, key: string) => unknown}
    */
   #plain(value, key) {
-    if (value instanceof Date && isNaN(+value)) this.doubt = 'an invalid Date is written as null'
+    if (value instanceof Date) check(!isNaN(+value), 'it contains an invalid Date')
     if (typeof value?.toJSON === 'function') value = value.toJSON(key)
     // A number is checked later: `Infinity` may stand for a stored `1e400`.
     if (typeof value !== 'number') refuseLoss(value)
-    if (typeof value === 'function' || typeof value === 'symbol') return void (this.doubt = `a ${typeof value} is left out`)
+    if (['function', 'symbol'].includes(typeof value)) throw new Refused(`it contains a ${typeof value}`)
     if (typeof value !== 'object' || !value || Array.isArray(value) || isObject(value)) return value
-    if (kindOf(value) === 'Number' && !isFinite(value)) {
-      this.doubt = `a Number that is ${value} is written as null`
-      return null
-    }
     if (['Number', 'String', 'Boolean'].includes(kindOf(value))) return value.valueOf()
-    if (!Object.keys(value).length || ArrayBuffer.isView(value) || value instanceof Error) {
-      this.doubt = `a value of the type ${kindOf(value)} is written as a plain object of its enumerable members: convert it first`
-    }
+    const isWhole = Object.keys(value).length && !ArrayBuffer.isView(value) && !(value instanceof Error)
+    check(isWhole, `it contains a value of the type ${kindOf(value)}`)
     return value
   }
 
@@ -168,12 +161,11 @@ export class Original {
     if (spellings?.size === 1) return [...spellings][0]
     if (typeof value === 'bigint') return String(value)
     if (Number.isInteger(value) && !Number.isSafeInteger(value) && !String(value).includes('e')) {
-      this.doubt = 'a number above 2^53 may have lost digits: use a BigInt, and edit() to change such a value'
+      throw new Refused(`the number ${value} is above 2^53, and may have lost digits: use a BigInt`)
     }
-    if (spellings) this.doubt = `JavaScript rounds several of the stored numbers to ${value}; edit() keeps integers exact`
-    const text = JSON.stringify(refuseLoss(value)) ?? 'null'
-    if (text === 'null' && value !== null) this.doubt = 'an item that JSON cannot hold, such as undefined, is written as null'
-    return text
+    if (spellings) throw new Refused(`JavaScript rounds several of the stored numbers to ${value}`)
+    check(value !== undefined, 'an array contains undefined: use null')
+    return JSON.stringify(refuseLoss(value))
   }
 
   /** @type {(items: unknown[], former: Part[], isInPlace: boolean) => [place: Part, text: string][]} */

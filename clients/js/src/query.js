@@ -57,8 +57,7 @@ export class Query extends Subscription {
     checkTopic(filter, true)
     this.#allowsPartial = allowPartial
     const given = Object.entries({ filter, ...others, order_by: orderBy, group_by: groupBy })
-    const [bytes, , doubt] = encode(Object.fromEntries(given.filter(([, value]) => value !== null)))
-    if (doubt) parts.warn(doubt)
+    const [bytes] = encode(Object.fromEntries(given.filter(([, value]) => value !== null)))
     const text = new TextDecoder().decode(bytes)
     this.#question = text.replace(UNSAFE, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`)
     const size = bytes.length + this.#question.length - text.length

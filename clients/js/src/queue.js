@@ -169,10 +169,9 @@ export class Queue extends Emitter {
   }
 
   /** @param {Draft} draft */
-  #add({ doubt, ...draft }) {
-    const { link, latest, report } = this.#parts
+  #add(draft) {
+    const { link, latest } = this.#parts
     if (link.error) throw link.error
-    if (doubt) report('warning', doubt)
     const queued = { ...draft, ...momentOf(link.lastSession), id: randomName(), after: latest(draft.topic) }
     const entry = { queued, number: ++this.#count, earlier: this.#direct.get(draft.topic) }
     const added = this.settled.then(async () => {

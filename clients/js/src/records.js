@@ -1,7 +1,7 @@
 // Values as payloads, and messages as records.
 
 import { check, Refused } from './errors.js'
-import { isObject, Original } from './json.js'
+import { Original } from './json.js'
 import { checkTopic } from './topics.js'
 
 /** @import { IPublishPacket } from 'mqtt' */
@@ -10,9 +10,9 @@ import { checkTopic } from './topics.js'
 /** @typedef {Omit<Message, 'value' | 'text'>} Content */
 /** @typedef {{ responseTopic?: string, correlationData?: any, payloadFormatIndicator?: boolean }} Extras further properties */
 /**
- * A checked message to send. `deadline` is the cluster's time at which it expires, and replaces `expiresIn`; `doubt` is a warning.
+ * A checked message to send. `deadline` is the cluster's time at which it expires, and replaces `expiresIn`.
  *
- * @typedef {Content & { expiresIn?: number, deadline?: number, extras?: Extras, doubt?: string }} Draft
+ * @typedef {Content & { expiresIn?: number, deadline?: number, extras?: Extras }} Draft
  */
 
 export const VALUE_OPTIONS = ['expiresIn', 'contentType', 'properties']
@@ -34,8 +34,7 @@ const OF_WORKERS = ['banyan-cursor', 'banyan-time', 'banyan-publisher', USER, KE
 const PROPERTIES_MAX = 27
 export const METADATA_BYTES_MAX = 15_000
 const NO_PROPERTIES = Object.freeze({})
-const HALF_CHARACTER = 'a text contains half of a character, which is written as U+FFFD'
-const SPREAD_TEXT = 'an object has one member for each character: was a text that is not JSON spread into it?'
+const HALF_CHARACTER = /\p{Cs}/u
 
 const encoder = new TextEncoder()
 const strictDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
@@ -43,25 +42,21 @@ const strictDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 /** @type {(parts: unknown) => number} an upper bound */
 export const sizeOf = (parts) => encoder.encode(JSON.stringify(parts)).length
 
-/** @param {string[]} texts */
-const doubtOf = (texts) => (texts.some((text) => /\p{Cs}/u.test(text)) ? HALF_CHARACTER : undefined)
-
-/** @param {unknown} value */
-const isSpreadText = (value) =>
-  isObject(value) && [0, 1, 2].every((at) => typeof value[at] === 'string' && value[at].length === 1)
-
 /** @param {unknown} value */
 export const isBytes = (value) => ArrayBuffer.isView(value) || value instanceof ArrayBuffer
 
-/** @type {(value: unknown, original?: Original) => [payload: Uint8Array, contentType: string, doubt?: string]} */
+/** @type {(value: unknown, original?: Original) => [payload: Uint8Array, contentType: string]} */
 export function encode(value, original) {
   if (value === undefined) return [new Uint8Array(), 'application/json']
-  if (typeof value === 'string' && !original) return [encoder.encode(value), 'text/plain', doubtOf([value])]
+  if (typeof value === 'string' && !original) {
+    check(!HALF_CHARACTER.test(value), 'the text contains half of a character: convert it with toWellFormed()')
+    return [encoder.encode(value), 'text/plain']
+  }
   if (ArrayBuffer.isView(value)) value = new Uint8Array(value.buffer, value.byteOffset, value.byteLength).slice().buffer
   if (value instanceof ArrayBuffer) return [new Uint8Array(value.slice(0)), 'application/octet-stream']
   try {
     original ??= new Original()
-    return [encoder.encode(original.spell(value)), 'application/json', isSpreadText(value) ? SPREAD_TEXT : original.doubt]
+    return [encoder.encode(original.spell(value)), 'application/json']
   } catch (error) {
     const reason = error instanceof RangeError ? 'it contains itself, or is nested too deeply' : Object(error).message
     throw new Refused(`the value is not JSON, convert it first: ${reason}`)
@@ -71,7 +66,7 @@ export function encode(value, original) {
 /** @type {(kind: 'put' | 'delete' | 'event', topic: string, value: unknown, options: ValueOptions, original?: Original) => Draft} */
 export function draftOf(kind, topic, value, { expiresIn, contentType, properties = NO_PROPERTIES }, original) {
   checkTopic(topic)
-  const [bytes, defaultType, doubt] = encode(value, original)
+  const [bytes, defaultType] = encode(value, original)
   check(bytes.length || kind !== 'put', `${topic}: a value cannot be empty: use null, or delete()`)
   check(expiresIn === undefined || (expiresIn > 0 && expiresIn <= 2 ** 32 - 1), 'expiresIn must be a positive number of seconds')
   if (bytes.length) contentType ??= defaultType
@@ -81,9 +76,9 @@ export function draftOf(kind, topic, value, { expiresIn, contentType, properties
   check(
     pairs.length <= PROPERTIES_MAX &&
       !(Symbol.iterator in Object(properties)) &&
-      texts.every((text) => typeof text === 'string' && !/\p{Cc}/u.test(text)) &&
+      texts.every((text) => typeof text === 'string' && !/[\p{Cc}\p{Cs}]/u.test(text)) &&
       sizeOf(texts) < METADATA_BYTES_MAX,
-    `properties must be an object of at most ${PROPERTIES_MAX} strings and 15 kB, without control characters`,
+    `properties must be an object of at most ${PROPERTIES_MAX} strings and 15 kB, without control characters and halves of characters`,
   )
   return {
     topic,
@@ -91,7 +86,6 @@ export function draftOf(kind, topic, value, { expiresIn, contentType, properties
     contentType,
     properties: JSON.parse(JSON.stringify(properties)),
     expiresIn,
-    doubt: doubt ?? doubtOf(texts),
   }
 }
 

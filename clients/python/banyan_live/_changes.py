@@ -63,14 +63,12 @@ class Former:
         return replace(draft, content_type=content_type, pairs=pairs, extras=extras)
 
 
-def patch_of(patch: object, warn: Callable[[str], object]) -> Callable[[object], object]:
+def patch_of(patch: object) -> Callable[[object], object]:
     """Returns a function that applies a merge patch (RFC 7396). It shares no object with `patch`."""
     if not isinstance(patch, dict):
-        payload, _, doubt = encode([patch])
-        if doubt:
-            warn(doubt)
+        payload, _ = encode([patch])
         return lambda _: json.loads(payload)[0]
-    changes = {name: None if value is None else patch_of(value, warn) for name, value in patch.items()}
+    changes = {name: None if value is None else patch_of(value) for name, value in patch.items()}
 
     def apply(target: object) -> object:
         members = dict(target) if isinstance(target, dict) else {}

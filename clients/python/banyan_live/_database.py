@@ -247,7 +247,7 @@ class Database:
 
         if not isinstance(changes, dict):
             raise Refused("a patch must be an object, in which None removes a member")
-        return self._replace(topic, patch_of(changes, partial(self._report, "warning")), draft, options)
+        return self._replace(topic, patch_of(changes), draft, options)
 
     update = edit
     """Another name for `edit`."""
@@ -260,9 +260,7 @@ class Database:
             topics = [str(part["topic"]) for part in [*request.get("if", []), *operations] if "topic" in part]
         except (AttributeError, TypeError):
             raise Refused("a transaction must be an object with lists in if, then and else") from None
-        body, _, doubt = encode(dict(request))
-        if doubt:
-            self._report("warning", doubt)
+        body, _ = encode(dict(request))
         sent = json.loads(body) if self._checked else {}
         for put in (operation.get("put") for name in ("then", "else") for operation in sent.get(name, [])):
             if isinstance(put, dict):
@@ -358,8 +356,6 @@ class Database:
             return await self._write(draft, options)
 
     async def _publish(self, draft: Draft, timeout: float) -> None:
-        if draft.doubt:
-            self._report("warning", draft.doubt)
         # Keeps its place among the writes.
         async with self.queue.turn([], timeout):
             await self._writer.write(draft, {"timeout": timeout}, retain=False)
@@ -391,8 +387,6 @@ class Database:
                 pause = min(2 * pause, 0.25)
 
     async def _write(self, draft: Draft, options: WriteOptions) -> Written:
-        if draft.doubt:
-            self._report("warning", draft.doubt)
         written = await self._writer.write(draft, options, retain=True)
         is_deletion = written.applied and not draft.payload
         # The write has succeeded even if the connection is lost now. The copies are stale then.

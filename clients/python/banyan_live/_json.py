@@ -1,4 +1,4 @@
-"""JSON without silent loss: each loss is refused or reported, and the unchanged parts of a text keep their bytes."""
+"""JSON without silent loss: each loss is refused, and the unchanged parts of a text keep their bytes."""
 
 import contextlib
 import dataclasses
@@ -12,14 +12,17 @@ from typing import Any
 TOKEN = re.compile(r'\s*("[^"\\]*(?:\\.[^"\\]*)*"|[{}\[\],:]|[^\s{}\[\],:]+|$)')
 
 
-def _loss_in(dumped: Any) -> str | None:
-    """A warning about a part of a model that pydantic does not write exactly."""
-    if hasattr(dumped, "get_secret_value"):
-        return "pydantic writes a secret as asterisks, unless the model has a serializer for it"
-    if isinstance(dumped, float) and not math.isfinite(dumped):
-        return f"pydantic writes {dumped} as null"
-    parts = dumped.values() if isinstance(dumped, dict) else dumped if isinstance(dumped, list | tuple) else []
-    return next(filter(None, map(_loss_in, parts)), None)
+def _refuse_loss(held: Any, dumped: Any) -> None:
+    """Compares the Python form of a model with its JSON form."""
+    if hasattr(held, "get_secret_value") and dumped == str(held) != held.get_secret_value():
+        raise ValueError("pydantic would write a secret as asterisks: give the model a serializer for it")
+    if isinstance(held, float) and not math.isfinite(held) and dumped is None:
+        raise ValueError(f"it contains {held}")
+    if isinstance(held, dict) and isinstance(dumped, dict):
+        held, dumped = [*held.values()], [*dumped.values()]
+    if isinstance(held, list | tuple) and isinstance(dumped, list):
+        for pair in zip(held, dumped):
+            _refuse_loss(*pair)
 
 
 _dump = json.JSONEncoder(allow_nan=False, ensure_ascii=False).encode
@@ -41,8 +44,6 @@ class Original:
     """A stored JSON text, which must be valid. Without one, it writes compact JSON."""
 
     def __init__(self, text: str = "") -> None:
-        self.doubt: str | None = None
-        """A warning about a part that `spell` could not write exactly."""
         self._text, self._at = text, 0
         self._parts: dict[int, Part] = {}
         """Finds the objects of `value` by their identity, wherever a program moves them."""
@@ -99,9 +100,11 @@ class Original:
             return list(value) if isinstance(value, tuple) else value
         if hasattr(value, "model_dump"):
             dumped = value.model_dump(mode="json", by_alias=True)
+            held = None
             # Some models have only a JSON form, such as those with a set of models.
             with contextlib.suppress(Exception):
-                self.doubt = _loss_in(value.model_dump()) or self.doubt
+                held = value.model_dump(by_alias=True)
+            _refuse_loss(held, dumped)
             return dumped
         if dataclasses.is_dataclass(type(value)):
             return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
@@ -140,6 +143,8 @@ class Original:
         pairs = [(self._name(key), value) for key, value in given.items()]
         # Of several members with one name, the last one counts. The others do not pass to another object.
         members, counting = dict(pairs), {part.name: part for part in former}
+        if len(members) < len(pairs):
+            raise ValueError("two of its keys become the same string")
         written: list[tuple[Part, str]] = []
         for part in former:
             if part.name in members and counting[part.name] is part:
@@ -157,5 +162,4 @@ class Original:
             return key
         if not isinstance(key, int | float | None):
             raise TypeError(f"it has a {type(key).__name__} as a key")
-        self.doubt = "a key that is no string is stored, and read again, as a string"
         return _dump(key)

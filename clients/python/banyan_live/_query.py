@@ -54,9 +54,7 @@ class Query(Subscription):
         check_topic(filter, is_filter=True)
         options = dict(options)
         self._allows_partial = options.pop("allow_partial", False)
-        body, _, doubt = encode({"filter": filter} | {name: one for name, one in options.items() if one is not None})
-        if doubt:
-            parts.warn(doubt)
+        body, _ = encode({"filter": filter} | {name: one for name, one in options.items() if one is not None})
         self._question = UNSAFE.sub(lambda found: json.dumps(found[0])[1:-1], body.decode())
         if len(self._question.encode()) >= METADATA_BYTES_MAX:
             raise Refused("the options of a query exceed 15 kB: shorten them")

@@ -241,10 +241,8 @@ class Queue:
     async def _add(self, draft: Draft) -> None:
         if self._link.error:
             raise self._link.error
-        if draft.doubt:
-            self._report("warning", draft.doubt)
         self._count += 1
-        queued = Queued(replace(draft, doubt=None), secrets.token_hex(16), time.time(), self._latest(draft.topic))
+        queued = Queued(draft, secrets.token_hex(16), time.time(), self._latest(draft.topic))
         queued.steady_at, queued.number, queued.earlier = steady(), self._count, [*self._direct.get(draft.topic, [])]
         await asyncio.shield(self._spawn(self._keep(queued)))
 

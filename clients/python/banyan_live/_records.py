@@ -94,8 +94,6 @@ class Draft:
     """The cluster's time at which it expires; it replaces `expires_in`."""
     extras: dict[str, Any] = field(default_factory=dict)
     """Further properties, by their names in paho-mqtt."""
-    doubt: str | None = None
-    """A warning."""
 
     @property
     def metadata_bytes(self) -> int:
@@ -105,15 +103,15 @@ class Draft:
         )
 
 
-def encode(value: object, original: Original | None = None) -> tuple[bytes, str, str | None]:
-    """The payload, its content type, and a warning."""
+def encode(value: object, original: Original | None = None) -> tuple[bytes, str]:
+    """The payload and its content type."""
     if isinstance(value, bytes | bytearray | memoryview):
-        return bytes(value), "application/octet-stream", None
+        return bytes(value), "application/octet-stream"
     try:
         if isinstance(value, str) and not original:
-            return value.encode(), "text/plain", None
+            return value.encode(), "text/plain"
         original = original or Original()
-        return original.spell(value).encode(), "application/json", original.doubt
+        return original.spell(value).encode(), "application/json"
     except (TypeError, ValueError, RecursionError) as error:
         raise Refused(f"the value is not JSON, convert it first: {error}") from None
 
@@ -126,7 +124,7 @@ def draft_of(
     original: Original | None = None,
 ) -> Draft:
     check_topic(topic)
-    payload, default_type, doubt = encode(value, original)
+    payload, default_type = encode(value, original)
     if kind == "put" and not payload:
         raise Refused(f"{topic}: a value cannot be empty: use None, or delete()")
     expires_in = options.get("expires_in")
@@ -137,14 +135,7 @@ def draft_of(
         if RESERVED.fullmatch(str(name)):
             raise Refused(f"the property {name} is reserved: use another name")
         pairs.extend((name, one) for one in (values if isinstance(values, list | tuple) else [values]))
-    draft = Draft(
-        topic,
-        payload,
-        options.get("content_type") or (default_type if payload else None),
-        pairs,
-        expires_in,
-        doubt=doubt,
-    )
+    draft = Draft(topic, payload, options.get("content_type") or (default_type if payload else None), pairs, expires_in)
     texts = [draft.content_type or "", *(text for pair in pairs for text in pair)]
     are_texts = all(isinstance(text, str) and re.fullmatch(f"{CHARACTER}*", text) for text in texts)
     if not are_texts or len(pairs) > PROPERTIES_MAX or draft.metadata_bytes > METADATA_BYTES_MAX:

@@ -20,6 +20,12 @@ class Login(pydantic.BaseModel):
     password: pydantic.SecretStr
 
 
+class OpenLogin(Login):
+    @pydantic.field_serializer("password", when_used="json")
+    def reveal(self, password: pydantic.SecretStr) -> str:
+        return password.get_secret_value()
+
+
 class Tag(pydantic.BaseModel, frozen=True):
     name: str
 
@@ -46,20 +52,22 @@ ASYNCHRONOUS: dict[type, str] = {
 
 class Values(unittest.TestCase):
     def test_payloads(self) -> None:
-        cases: list[tuple[Any, str, bool]] = [
-            (Login(password=pydantic.SecretStr("a")), '{"password":"**********"}', True),
-            ([pydantic.RootModel[Any](float("inf"))], "[null]", True),
-            ({1: "a", "1": "b"}, '{"1":"a","1":"b"}', True),
-            ({None: 1, 1.5: 2, False: 3, Level.HIGH: 4}, '{"null":1,"1.5":2,"false":3,"2":4}', True),
-            (Holder(tags={Tag(name="a")}), '{"tags":[{"name":"a"}],"numbers":[]}', False),
-            (Holder(numbers=iter([1, 2])), '{"tags":[],"numbers":[1,2]}', False),
-            ((Level.HIGH, date(2020, 1, 2), -0.0), '[2,"2020-01-02",-0.0]', False),
-            (json.loads("[" * 800 + "]" * 800), "[" * 800 + "]" * 800, False),
+        cases: list[tuple[Any, str]] = [
+            (OpenLogin(password=pydantic.SecretStr("a")), '{"password":"a"}'),
+            ({None: 1, 1.5: 2, False: 3, Level.HIGH: 4}, '{"null":1,"1.5":2,"false":3,"2":4}'),
+            (Holder(tags={Tag(name="a")}), '{"tags":[{"name":"a"}],"numbers":[]}'),
+            (Holder(numbers=iter([1, 2])), '{"tags":[],"numbers":[1,2]}'),
+            ((Level.HIGH, date(2020, 1, 2), -0.0), '[2,"2020-01-02",-0.0]'),
+            (json.loads("[" * 800 + "]" * 800), "[" * 800 + "]" * 800),
         ]
-        for value, text, is_lossy in cases:
+        for value, text in cases:
             with self.subTest(text[:40]):
-                draft = draft_of("put", "a", value, {})
-                self.assertEqual((draft.payload.decode(), bool(draft.doubt)), (text, is_lossy))
+                self.assertEqual(draft_of("put", "a", value, {}).payload.decode(), text)
+
+    def test_losses_are_refused(self) -> None:
+        for value in (Login(password=pydantic.SecretStr("a")), [pydantic.RootModel[Any](float("inf"))], {1: 1, "1": 2}):
+            with self.subTest(value), self.assertRaises(Refused):
+                draft_of("put", "a", value, {})
 
     def test_largest_properties(self) -> None:
         draft_of("put", "a", 1, {"properties": {"a": "x" * (15_000 - len('["application/json", [["a", ""]]]'))}})
