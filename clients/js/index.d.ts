@@ -62,7 +62,7 @@ export interface Database {
   delete(topic: string, options?: WriteOptions): Promise<Written>
   /**
    * Writes the result of `change`, and starts again if another write came first. Unchanged bytes, content type, properties and expiry stay.
-   * `change` gets `undefined` if there is no value, and integers above 2^53 as a BigInt.
+   * `change` gets `undefined` if there is no value.
    */
   edit<T = any>(topic: string, change: Editor<T>, options?: ValueOptions & CallOptions): Promise<Written>
   /** Like `edit`: sets these members of a JSON object, and removes those that are `null` (RFC 7396). */
@@ -168,7 +168,7 @@ export interface ViewOptions {
 export interface Row<T = unknown> {
   /** The root of the object; in a view, the topic of the record. */
   readonly topic: string
-  /** In a query, integers above 2^53 are a BigInt. */
+  /** Integers above 2^53 are a BigInt. */
   readonly value: T
   /** Present if `select` has functions: their values, each under its text. */
   readonly computed?: Readonly<Record<string, unknown>>
@@ -242,7 +242,7 @@ export type Properties = Record<string, string | string[]>
 
 export interface Message<T = unknown> {
   readonly topic: string
-  /** JSON, text or bytes, by the content type. Without a content type, the first of these that fits. */
+  /** JSON, text or bytes, by the content type. Without a content type, the first of these that fits. Integers above 2^53 are a BigInt. */
   readonly value: T
   readonly text: string
   readonly bytes: Uint8Array

@@ -276,6 +276,21 @@ await withFalseNode(
     assert.deepEqual([topicsOf(await call('result', 'q')), await call('states', 'q'), active.size], [['5'], ['stale', 'live'], 1])
   },
 )
+const sim = (digit, index) => ({ key: JSON.rawJSON(`894902000012345678${digit}`), index, count: 1 })
+const groupsAt = (revision, fields) => ({ revision, count: 1, removed: [], items: [], ...fields })
+await withFalseNode(
+  'groups of long integers stay apart',
+  () => ({
+    messages: [
+      groupsAt(1, { reset: true, groups: [sim(1, 0), sim(2, 1), sim(3, 2)] }),
+      groupsAt(2, { removed_groups: [sim(2).key] }),
+    ],
+  }),
+  async ({ call }) => {
+    const keys = async () => (await call('result', 'q')).groups.map(({ key }) => key.$integer)
+    await becomes(keys, ['8949020000123456781', '8949020000123456783'])
+  },
+)
 for (const [title, answer, expected] of [
   ['a refused filter', { code: 0x87, reasonString: 'why' }, /NotAllowed.*why/],
   ['a final 0x83', { code: 0x83, reasonString: 'query-invalid: why' }, /Refused.*why/],

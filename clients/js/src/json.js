@@ -11,6 +11,8 @@ import { check, Refused } from './errors.js'
 const TOKEN = /\s*("[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]|[^\s{}[\],:]+)/y
 /** Shorter numbers survive the conversion to a double. */
 const LONG_NUMBER = /[\d.]{16}/
+/** Matches every integer above 2^53, but neither a fraction nor a time in microseconds. */
+const LONG_INTEGER = /(?<![\d.])(9\d{15}|\d{17})/
 
 /** @type {(value: unknown) => string} */
 const kindOf = (value) => Object.prototype.toString.call(value).slice(8, -1)
@@ -26,7 +28,7 @@ function refuseLoss(value) {
 }
 
 /** @type {(text: string, rounded: unknown) => any} `rounded` is from `JSON.parse`; the result has a BigInt for each long integer */
-export const parseExactly = (text, rounded) => (LONG_NUMBER.test(text) ? new Original(text, true).value : rounded)
+export const parseExactly = (text, rounded) => (LONG_INTEGER.test(text) ? new Original(text, true).value : rounded)
 
 /** @param {Part} part */
 const whole = ({ before, text, after }) => before + text + after

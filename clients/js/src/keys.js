@@ -24,5 +24,9 @@ export function byKey(one, other) {
   return one.length - other.length
 }
 
+/** @type {(key: unknown) => string} equal for equal keys, which may contain a BigInt */
+export const textOf = (key) =>
+  JSON.stringify(key, (_, part) => (typeof part === 'bigint' ? `n${part}` : typeof part === 'string' ? `s${part}` : part))
+
 /** @type {<T>(former: T | undefined, value: T) => T} `former` if both are equal, so that unchanged rows keep their identity */
 export const reuse = (former, value) => (former !== undefined && !byKey(former, value) ? former : value)

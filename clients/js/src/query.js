@@ -2,7 +2,7 @@
 
 import { check, NotAllowed, PartialResult, refusalOf, Refused } from './errors.js'
 import { parseExactly } from './json.js'
-import { reuse } from './keys.js'
+import { reuse, textOf } from './keys.js'
 import { encode, METADATA_BYTES_MAX } from './records.js'
 import { EMPTY, Subscription } from './subscription.js'
 import { checkTopic } from './topics.js'
@@ -10,7 +10,19 @@ import { checkTopic } from './topics.js'
 /** @import { Doubt, QueryOptions } from '../index.js' */
 /** @import { Parts } from './subscription.js' */
 
-export const QUERY_OPTIONS = ['where', 'params', 'orderBy', 'order', 'after', 'limit', 'select', 'count', 'groupBy', 'total', 'allowPartial']
+export const QUERY_OPTIONS = [
+  'where',
+  'params',
+  'orderBy',
+  'order',
+  'after',
+  'limit',
+  'select',
+  'count',
+  'groupBy',
+  'total',
+  'allowPartial',
+]
 /** Contains the characters that JSON permits and a string of MQTT does not [MQTT-1.5.4]. */
 const UNSAFE = /[\x7f-\x9f\ud800-\uffff]/g
 /** The cause of a doubt about an object that the node has not read. A value of another type just fails its comparison. */
@@ -21,7 +33,8 @@ function gapOf(mismatched, doubts) {
   const large = doubts.find(({ cause }) => TOO_LARGE.test(cause))
   if (large) return `${large.topic} is too large to judge: ${large.cause}`
   // A node names only the first doubts.
-  if (mismatched > doubts.length) return `${mismatched} objects cannot be judged, such as ${doubts[0]?.topic}: ${doubts[0]?.cause}`
+  if (mismatched > doubts.length)
+    return `${mismatched} objects cannot be judged, such as ${doubts[0]?.topic}: ${doubts[0]?.cause}`
 }
 
 /**
@@ -81,25 +94,28 @@ export class Query extends Subscription {
     const text = String(payload)
     const message = JSON.parse(text)
     if (message.error) return this.#fail(message.error)
-    const { revision, reset, count, mismatched = 0, removed, groups = [], removed_groups: removedGroups = [] } = message
+    const { revision, reset, count, mismatched = 0, removed, groups = [] } = message
     const { after, doubts = [] } = message
     const gap = !this.#allowsPartial && gapOf(mismatched, doubts)
     if (gap) return this.end(new PartialResult(`${this.label}: ${gap}. To accept a part, pass allowPartial`))
     const former = this.result ?? EMPTY
-    /** @type {any[]} keys and totals are doubles in the node too */
-    const items = parseExactly(text, message).items
+    /** @type {{ items: any[], groups: any[], removed_groups?: unknown[] }} totals are doubles in the node too */
+    const exact = parseExactly(text, message)
     this.show({
       rows: updated(
         former.rows,
         (row) => row.topic,
         reset ? 'all' : removed,
-        items.map(({ index, topic, json, computed }) => [index, { topic, value: json, ...(computed && { computed }) }]),
+        exact.items.map(({ index, topic, json, computed }) => [index, { topic, value: json, ...(computed && { computed }) }]),
       ),
       groups: updated(
         former.groups,
-        (group) => JSON.stringify(group.key),
-        reset ? 'all' : removedGroups.map((/** @type {unknown} */ key) => JSON.stringify(key)),
-        groups.map((/** @type {any} */ { index, ...group }) => [index, group]),
+        (group) => textOf(group.key),
+        reset ? 'all' : (exact.removed_groups ?? []).map(textOf),
+        groups.map((/** @type {any} */ { index, ...group }, /** @type {number} */ at) => [
+          index,
+          { ...group, key: exact.groups[at].key },
+        ]),
       ),
       count,
       mismatched,

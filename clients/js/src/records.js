@@ -1,7 +1,7 @@
 // Values as payloads, and messages as records.
 
 import { check, Refused } from './errors.js'
-import { Original } from './json.js'
+import { Original, parseExactly } from './json.js'
 import { checkTopic } from './topics.js'
 
 /** @import { IPublishPacket } from 'mqtt' */
@@ -95,7 +95,7 @@ export function decode({ bytes, contentType = '' }) {
   let text
   try {
     text = strictDecoder.decode(bytes)
-    return /^text\//i.test(contentType) ? text : JSON.parse(text)
+    return /^text\//i.test(contentType) ? text : parseExactly(text, JSON.parse(text))
   } catch {
     return text ?? bytes
   }

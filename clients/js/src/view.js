@@ -2,6 +2,7 @@
 
 import { MARKER } from './copy.js'
 import { check, refusalOf } from './errors.js'
+import { parseExactly } from './json.js'
 import { byKey, reuse } from './keys.js'
 import { annotation } from './records.js'
 import { EMPTY, Subscription } from './subscription.js'
@@ -32,7 +33,7 @@ export function filterOfView(name, { filter, groupLevel }) {
 function elementOf(level) {
   const text = decodeURIComponent(level)
   try {
-    const value = JSON.parse(text)
+    const value = parseExactly(text, JSON.parse(text))
     return value === Infinity || value === -Infinity ? text : value
   } catch {
     return text
@@ -44,7 +45,7 @@ function entriesOf(topic, text) {
   if (!text) return []
   const [, , kind, ...levels] = topic.split('/')
   const json = JSON.parse(text)
-  if (kind === 'rows') return json.map((/** @type {object} */ row) => ({ topic: levels.join('/'), ...row }))
+  if (kind === 'rows') return parseExactly(text, json).map((/** @type {object} */ row) => ({ topic: levels.join('/'), ...row }))
   return [{ key: levels.map(elementOf), ...Object.fromEntries(Object.entries(json).filter(([, total]) => total !== null)) }]
 }
 
