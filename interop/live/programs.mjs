@@ -5,7 +5,10 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { readFileSync, statSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
+import { createServer as createTcpServer } from 'node:net'
 import { json } from 'node:stream/consumers'
+
+import packets from 'mqtt-packet'
 
 import { connect } from '../../clients/js/src/index.js'
 import { becomes, eventually, PATIENCE_MS, range, step, ticks, withLifetime } from '../support/check.mjs'
@@ -128,6 +131,36 @@ await check('JavaScript recognises text that was spread into an object', async (
   const stop = db.on('warning', (text) => warnings.push(text))
   await db.put('sensor', change((await db.get('sensor')).value)).finally(stop)
   assert.match(String(warnings), /spread/)
+})
+
+await check('a write is not sent again when the cluster may have discarded its answer', async () => {
+  await inAll(async ({ kind, call, attempt }) => {
+    // The false node has no WebSocket.
+    if (kind === 'chromium' || process.env.WEBSOCKET) return
+    for (const step of [
+      ['publish', 'a', 1],
+      ['transaction', { then: [] }],
+    ]) {
+      const [port, published] = [await freePort(), []]
+      // It ends the connection at the first write, and then its clock is an hour later.
+      const server = createTcpServer((socket) => {
+        const userProperties = { cluster: '1', time: String(1 + 3600 * published.length), 'sequence-window': '32' }
+        const connack = { cmd: 'connack', reasonCode: 0, properties: { userProperties, responseInformation: '$db/reply/1' } }
+        const parser = packets.parser({ protocolVersion: 5 }).on('packet', ({ cmd, topic }) => {
+          if (cmd === 'connect') socket.write(packets.generate(connack, { protocolVersion: 5 }))
+          if (cmd === 'publish' && published.push(topic) === 1) socket.destroy()
+        })
+        socket.on('data', (bytes) => parser.parse(bytes)).on('error', () => {})
+      })
+      await once(server.listen(port, '127.0.0.1'), 'listening')
+      await call('connect', [`127.0.0.1:${port}`], { timeout: PATIENCE_MS / 8 })
+      const { error, message } = await attempt(...step)
+      assert.equal(published.length, 1)
+      assert.match(`${error} ${message}`, /OutcomeUnknown.*too long ago/)
+      await call('close')
+      server.close()
+    }
+  })
 })
 
 await check('Python connects with 1,100 open files', async () => {

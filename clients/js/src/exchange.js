@@ -2,6 +2,7 @@
 
 import { NotAllowed, OutcomeUnknown, refusalOf, Refused, Unavailable } from './errors.js'
 import { randomName } from './link.js'
+import { attemptOn, obstacleTo } from './resend.js'
 import { REPLIES } from './topics.js'
 
 /** @import { CallOptions } from '../index.js' */
@@ -26,13 +27,13 @@ export async function exchange(link, topic, body, options) {
   const responseTopic = REPLIES + id
   /** @type {(() => void)[]} */
   const stops = []
-  /** @type {Session[]} the connections on which it may have run */
+  /** @type {import('./resend.js').Attempt[]} those in which it may have run */
   const attempts = []
   const answered = new Promise((resolve, reject) => {
     /** @param {Session} session */
     function publish(session) {
       const properties = { responseTopic, ...(writes && { userProperties: { 'banyan-write-id': id } }) }
-      attempts.push(session)
+      attempts.push(attemptOn(session))
       link.upload(
         size,
         (client) => client.publish(topic, body, { qos: 1, properties }),
@@ -43,8 +44,8 @@ export async function exchange(link, topic, body, options) {
       const { session, error } = link
       if (error) return reject(error)
       if (!session) return
-      if (writes && attempts.some(({ cluster }) => cluster !== session.cluster))
-        return reject(new Refused('the cluster was replaced'))
+      const obstacle = writes && obstacleTo(attempts[0], session)
+      if (obstacle) return reject(new Refused(obstacle))
       if (size + OVERHEAD_BYTES > session.packetMax) {
         return reject(new Refused(`the request exceeds packet_bytes_max (${session.packetMax}): split it`))
       }

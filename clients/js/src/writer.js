@@ -3,6 +3,7 @@
 import { check, IMPLEMENTATION_SPECIFIC, OutcomeUnknown, refusalOf, Refused } from './errors.js'
 import { randomName } from './link.js'
 import { sizeOf } from './records.js'
+import { attemptOn, obstacleTo } from './resend.js'
 
 /** @import { WriteOptions, Written } from '../index.js' */
 /** @import { Answer, Session } from './connection.js' */
@@ -14,7 +15,7 @@ import { sizeOf } from './records.js'
  * @property {Draft} draft
  * @property {boolean} retain
  * @property {Record<string, string | false | undefined>} controls
- * @property {Session} [first] the connection of its first attempt
+ * @property {import('./resend.js').Attempt} [first]
  * @property {Session} [last]
  * @property {(written: Written) => void} resolve
  * @property {(error: Error) => void} reject
@@ -98,9 +99,10 @@ export class Writer {
     if (bytes.length + sizeOf([topic, contentType, properties, extras]) + OVERHEAD_BYTES > session.packetMax) {
       return this.#fail(write, new Refused(`${topic}: the value exceeds packet_bytes_max (${session.packetMax}): split it`))
     }
-    if (first && first.cluster !== session.cluster) return this.#fail(write, new Refused('the cluster was replaced'))
+    const obstacle = obstacleTo(first, session)
+    if (obstacle) return this.#fail(write, new Refused(obstacle))
     if (!first) controls.sequence = `${this.#name}:${++this.#number}`
-    write.first ??= session
+    write.first ??= attemptOn(session)
     write.last = session
     const userProperties = { ...properties }
     for (const [name, value] of Object.entries(controls)) if (value) userProperties[`banyan-${name}`] = value
@@ -125,7 +127,7 @@ export class Writer {
     if (code < 0x80) write.resolve({ revision: Number(annotations.revision ?? 0), applied: !annotations.superseded })
     else {
       // A node checks rights and room before it finds the answer to an earlier attempt.
-      if (write.first === session || code === IMPLEMENTATION_SPECIFIC) write.first = undefined
+      if (write.first?.session === session || code === IMPLEMENTATION_SPECIFIC) write.first = undefined
       this.#fail(write, refusalOf(write.draft.topic, answer))
     }
     this.#inFlight--

@@ -10,6 +10,7 @@ from paho.mqtt.packettypes import PacketTypes
 from ._connection import Answer, properties_for
 from ._errors import FAILURE_MIN, BanyanError, NotAllowed, OutcomeUnknown, Refused, Unavailable, refusal_of
 from ._link import Link, Session
+from ._resend import Attempt
 from ._topics import REPLIES
 
 # By the status of a problem.
@@ -26,8 +27,8 @@ class Exchange:
         self._id, self._writes = secrets.token_hex(16), topic == "$db/txn"
         self._response_topic = REPLIES + self._id
         """The node answers on the same connection, without a subscription."""
-        self._attempts: list[Session] = []
-        """The connections on which it may have run."""
+        self._attempts: list[Attempt] = []
+        """Those in which it may have run."""
         self._outcome: asyncio.Future[bytes | BanyanError] = asyncio.get_running_loop().create_future()
 
     async def answer(self, timeout: float | None) -> Any:
@@ -63,8 +64,8 @@ class Exchange:
             self._settle(self._link.error)
         elif not (session := self._link.session):
             return
-        elif self._writes and any(former.cluster != session.cluster for former in self._attempts):
-            self._settle(Refused("the cluster was replaced"))
+        elif self._writes and self._attempts and (obstacle := self._attempts[0].obstacle_to(session)):
+            self._settle(Refused(obstacle))
         elif len(self._body) + OVERHEAD_BYTES > session.packet_max:
             self._settle(Refused(f"the request exceeds packet_bytes_max ({session.packet_max}): split it"))
         elif not self._outcome.done():
@@ -73,7 +74,7 @@ class Exchange:
     def _publish(self, session: Session) -> None:
         key = self._writes and [("banyan-write-id", self._id)]
         properties = properties_for(PacketTypes.PUBLISH, ResponseTopic=self._response_topic, UserProperty=key)
-        self._attempts.append(session)
+        self._attempts.append(Attempt(session))
         sent = session.connection.publish(self._topic, self._body, 1, properties=properties)
         self._link.upload(session, len(self._body), sent.mid, self._acknowledged)
 

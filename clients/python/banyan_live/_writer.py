@@ -16,6 +16,7 @@ from ._errors import FAILURE_MIN, IMPLEMENTATION_SPECIFIC, BanyanError, OutcomeU
 from ._link import Link, Session
 from ._options import WriteOptions
 from ._records import Draft
+from ._resend import Attempt
 
 # Room in a packet for its header and the control properties.
 OVERHEAD_BYTES = 400
@@ -34,8 +35,7 @@ class Write:
     retain: bool
     controls: dict[str, str]
     answer: asyncio.Future[Written]
-    first: Session | None = None
-    """The connection of its first attempt."""
+    first: Attempt | None = None
 
     def failure(self, cause: BanyanError) -> BanyanError:
         return OutcomeUnknown(f"{self.draft.topic} may have been written: {cause}") if self.first else cause
@@ -104,10 +104,10 @@ class Writer:
             write.fail(Refused(f"{draft.topic}: the value has expired before it could be sent"))
             return
         if not write.first:
-            write.first = session
+            write.first = Attempt(session)
             write.controls["sequence"] = f"{self._name}:{next(self._numbers)}"
-        if write.first.cluster != session.cluster:
-            write.fail(Refused("the cluster was replaced"))
+        if obstacle := write.first.obstacle_to(session):
+            write.fail(Refused(obstacle))
             return
         properties = properties_for(
             PacketTypes.PUBLISH,
@@ -126,7 +126,7 @@ class Writer:
         self._in_flight.remove(write)
         if answer.code >= FAILURE_MIN:
             # A node checks rights and room before it finds the answer to an earlier attempt.
-            if write.first is session or answer.code == IMPLEMENTATION_SPECIFIC:
+            if (write.first and write.first.session is session) or answer.code == IMPLEMENTATION_SPECIFIC:
                 write.first = None
             write.fail(refusal_of(write.draft.topic, answer.code, answer.reason))
         elif not write.answer.done():
