@@ -121,6 +121,7 @@ function stepsAround({ kind: username, relay, urls, attempt }, name) {
       const { token } = await admin('POST', 'security/me/token', { expires_s: 3600 })
       await relay.nodes[0].ctl(`--token=${token} group retry ${name}`)
     },
+    defaultExpiry: (seconds) => admin('PUT', `defaults/${name}`, { expiry_s: seconds }),
     keep: (filter) => admin('PUT', `histories/${name}`, { filter, keep_bytes: 2 ** 22 }),
     stored: async () =>
       (await admin('GET', `topics?prefix=${name}`)).items.map(({ topic, json, payload }) => [topic, json ?? JSON.parse(payload)]),

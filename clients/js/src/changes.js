@@ -65,6 +65,7 @@ export class Former {
     const { shadowed, payloadFormatIndicator, ...extras } = extrasOf(record)
     return {
       ...draft,
+      neverExpires: !expiresIn,
       properties: { ...draft.properties, ...(!options.properties && shadowed) },
       extras: { ...extras, ...(payloadFormatIndicator && !isBytes(value) && { payloadFormatIndicator }) },
     }

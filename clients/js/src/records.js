@@ -11,8 +11,9 @@ import { checkTopic } from './topics.js'
 /** @typedef {{ responseTopic?: string, correlationData?: any, payloadFormatIndicator?: boolean }} Extras further properties */
 /**
  * A checked message to send. `deadline` is the cluster's time at which it expires, and replaces `expiresIn`.
+ * With `neverExpires`, the default expiry of the subtree does not apply.
  *
- * @typedef {Content & { expiresIn?: number, deadline?: number, extras?: Extras }} Draft
+ * @typedef {Content & { expiresIn?: number, deadline?: number, neverExpires?: boolean, extras?: Extras }} Draft
  */
 
 export const VALUE_OPTIONS = ['expiresIn', 'contentType', 'properties']

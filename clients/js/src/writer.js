@@ -106,6 +106,7 @@ export class Writer {
     write.last = session
     const userProperties = { ...properties }
     for (const [name, value] of Object.entries(controls)) if (value) userProperties[`banyan-${name}`] = value
+    if (draft.neverExpires) userProperties['banyan-expiry'] = 'never'
     const packet = {
       ...extras,
       userProperties,

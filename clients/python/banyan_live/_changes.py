@@ -60,7 +60,7 @@ class Former:
         if is_binary:
             extras.pop("PayloadFormatIndicator", None)
         pairs = draft.pairs + ([] if "properties" in options else shadowed)
-        return replace(draft, content_type=content_type, pairs=pairs, extras=extras)
+        return replace(draft, content_type=content_type, pairs=pairs, extras=extras, never_expires=not draft.expires_in)
 
 
 def patch_of(patch: object) -> Callable[[object], object]:

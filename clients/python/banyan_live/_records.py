@@ -94,6 +94,8 @@ class Draft:
     """The cluster's time at which it expires; it replaces `expires_in`."""
     extras: dict[str, Any] = field(default_factory=dict)
     """Further properties, by their names in paho-mqtt."""
+    never_expires: bool = False
+    """Whether the default expiry of the subtree does not apply."""
 
     @property
     def metadata_bytes(self) -> int:

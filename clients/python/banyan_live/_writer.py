@@ -68,6 +68,8 @@ class Writer:
 
     async def write(self, draft: Draft, options: WriteOptions, *, retain: bool) -> Written:
         write = Write(draft, retain, _controls_of(options), asyncio.get_running_loop().create_future())
+        if draft.never_expires:
+            write.controls["expiry"] = "never"
         self._waiting[write] = None
         self._send()
         try:
