@@ -71,7 +71,12 @@ fn main() -> ExitCode {
     let mut output = Output::new(arguments.global.output, &mut stdout).on_terminal(is_terminal);
     let outcome = match arguments.command.run_here(&mut output) {
         Some(outcome) => outcome,
-        None => Client::new(&arguments.global.client).and_then(|client| arguments.command.run(&client, &mut output)),
+        None => Client::new(&arguments.global.client).and_then(|client| {
+            if let Some(moment) = arguments.command.moment() {
+                moment.settle(&client)?;
+            }
+            arguments.command.run(&client, &mut output)
+        }),
     };
     match outcome {
         Ok(()) | Err(CliError::OutputClosed) => ExitCode::SUCCESS,

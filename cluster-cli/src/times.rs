@@ -1,8 +1,18 @@
-//! Lengths of time and moments as arguments.
+//! Lengths of time and moments as arguments. Their spellings are those of the HTTP API.
 
-use std::time::UNIX_EPOCH;
+use std::num::NonZeroU32;
 
-use banyan_api::timestamp::{format_us, parse_date};
+use banyan_api::duration::parse_seconds;
+use banyan_api::list::ListPage;
+use banyan_api::timestamp::{format_us, parse_time};
+use banyan_core::timestamp::MICROSECONDS_FROM;
+use banyan_runtime::clock::{Clock, SystemClock};
+
+use crate::client::{Call, Client, Retrying};
+use crate::error::CliError;
+
+/// Unix time in September 2001. A smaller number is always a revision.
+const UNIX_TIME_MIN: u64 = 1_000_000_000;
 
 /// A moment in the past.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -12,50 +22,55 @@ pub(crate) enum Moment {
     Time(String),
 }
 
-/// Parses a revision, or a [`time`].
+impl Moment {
+    /// Turns a whole number into a time, if it is Unix time and not a revision of the cluster.
+    pub(crate) fn settle(&mut self, client: &Client) -> Result<(), CliError> {
+        let Self::Revision(number @ UNIX_TIME_MIN..) = *self else {
+            return Ok(());
+        };
+        let latest: ListPage = Retrying::new(client).fetch(&Call {
+            query: vec![("limit", Some("1".to_owned())), ("values", Some("false".to_owned()))],
+            ..Call::get("/v1/topics")
+        })?;
+        if !is_revision(number, latest.revision) {
+            *self = Self::Time(time(&number.to_string()).map_err(|advice| CliError::Usage(advice.to_owned()))?);
+        }
+        Ok(())
+    }
+}
+
+/// A restore lets the revision jump to the time in microseconds, over all Unix times in seconds and milliseconds.
+fn is_revision(number: u64, latest: u64) -> bool {
+    let is_skipped = (u128::from(number) + 1..=u128::from(latest)).contains(&MICROSECONDS_FROM);
+    number <= latest && !is_skipped
+}
+
+/// Parses a revision, or a [`time`]. A whole number counts as a revision until it is [settled](Moment::settle).
 pub(crate) fn moment(text: &str) -> Result<Moment, String> {
     let time = |_| {
         time(text)
             .map(Moment::Time)
-            .map_err(|advice| format!("{advice}, or a revision"))
+            .map_err(|advice| format!("{advice}; or a revision"))
     };
     text.parse().map(Moment::Revision).or_else(time)
 }
 
-/// Parses `-10m`, which is by the clock of this machine, or a date with time and offset. Returns Unix time in seconds.
-pub(crate) fn time(text: &str) -> Result<String, String> {
-    let time_us = match text
-        .strip_prefix('-')
-        .filter(|length| length.ends_with(char::is_alphabetic))
-    {
-        Some(length) => {
-            let now_us = UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
-            seconds(length)
-                .ok()
-                .map(|length_s| now_us.saturating_sub(length_s.saturating_mul(1_000_000)))
-        }
-        None => parse_date(text),
-    };
-    time_us
-        .map(format_us)
-        .ok_or_else(|| "write a time such as -10m, -24h or 2026-12-01T08:00Z".to_owned())
+/// Parses a point in time; `-10m` is by the clock of this machine. Returns Unix time in seconds.
+pub(crate) fn time(text: &str) -> Result<String, &'static str> {
+    parse_time(text, SystemClock.now_us()).map(format_us)
 }
 
-/// Parses `90s`, `15m`, `8h`, `30d`, or a plain number of seconds.
-pub(crate) fn seconds(text: &str) -> Result<u64, String> {
-    let digits = text.trim_end_matches(|character: char| !character.is_ascii_digit());
-    let factor = match &text[digits.len()..] {
-        "" | "s" => Some(1),
-        "m" => Some(60),
-        "h" => Some(3_600),
-        "d" => Some(86_400),
-        _ => None,
-    };
-    let number = digits.parse::<u64>().ok().filter(|number| *number > 0);
-    let seconds = number
-        .zip(factor)
-        .and_then(|(number, factor)| number.checked_mul(factor));
-    seconds.ok_or_else(|| "write a time such as 90s, 15m, 8h or 30d".to_owned())
+/// Parses a duration of at least one second.
+pub(crate) fn seconds<T: TryFrom<u64>>(text: &str) -> Result<T, &'static str> {
+    match parse_seconds::<u64>(text)? {
+        0 => Err("write at least 1s"),
+        _ => parse_seconds(text),
+    }
+}
+
+/// As [`seconds`], for the settings that have this type.
+pub(crate) fn nonzero_seconds(text: &str) -> Result<NonZeroU32, &'static str> {
+    NonZeroU32::new(parse_seconds(text)?).ok_or("write at least 1s")
 }
 
 #[cfg(test)]
@@ -76,21 +91,9 @@ mod tests {
     }
 
     #[test]
-    fn times_have_units() {
-        assert_eq!(
-            ["90", "90s", "15m", "8h", "30d"].map(|text| seconds(text).unwrap()),
-            [90, 90, 900, 28_800, 2_592_000]
-        );
-        for wrong in [
-            "",
-            "h",
-            "0",
-            "8 hours",
-            "-1",
-            "99999999999999999999",
-            "9999999999999999999d",
-        ] {
-            assert!(seconds(wrong).is_err(), "{wrong}");
-        }
+    fn unix_time_is_no_revision_of_a_restored_cluster() {
+        let (seconds, restored) = (1_796_112_000, 1_796_112_000_000_000);
+        assert!(!is_revision(seconds, 7) && is_revision(seconds, seconds + 7));
+        assert!(!is_revision(seconds, restored) && is_revision(restored, restored + 7));
     }
 }

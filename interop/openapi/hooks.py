@@ -40,8 +40,17 @@ def exceed_unsigned(part: Any) -> None:
         exceed_unsigned(value)
 
 
+def spoil_durations(part: Any) -> None:
+    """The description has integers where the API also takes a duration as text. Makes such a text invalid."""
+    for name in list(part) if isinstance(part, dict) else range(len(part)) if isinstance(part, list) else ():
+        if isinstance(part[name], str) and re.fullmatch(".*_s|pace|keep_deletions", str(name)):
+            part[name] = "soon"
+        spoil_durations(part[name])
+
+
 def before_call(context: schemathesis.HookContext, case: Any, kwargs: dict[str, Any]) -> None:
     exceed_unsigned([case.query, case.path_parameters, case.body])
+    spoil_durations(case.body)
     if isinstance(case.query, dict) and case.query.get("feed") in ENDLESS:
         case.query["feed"] = "normal"
     if case.path == "/v1/cluster/snapshot" and str(case.query.get("rate")).isdecimal():

@@ -21,8 +21,8 @@ pub(crate) struct BrokerOptions {
     /// Fail if fewer retained messages arrive; replaces the count that the broker reports
     #[arg(long, value_name = "COUNT", help_heading = HEADING)]
     pub(super) expect: Option<u64>,
-    /// End a subscription after this time without a retained message [default: 2]
-    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..), help_heading = HEADING)]
+    /// End a subscription after this time without a retained message [default: 2s]
+    #[arg(long, value_name = "DURATION", value_parser = crate::times::seconds::<u64>, help_heading = HEADING)]
     pub(super) idle: Option<u64>,
     /// 5 or 3.1.1 [default: 5 if the broker supports it]
     #[arg(long, value_name = "VERSION", value_parser = parse_version, help_heading = HEADING)]

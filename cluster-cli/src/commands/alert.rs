@@ -53,7 +53,7 @@ pub(crate) struct Set {
     #[arg(long = "where", value_name = "CONDITION")]
     condition: String,
     /// Raise it only once the condition has held for this long, such as 10m
-    #[arg(long = "for", value_name = "DURATION", value_parser = duration_s)]
+    #[arg(long = "for", value_name = "DURATION", value_parser = banyan_api::duration::parse_seconds::<u32>)]
     for_s: Option<u32>,
     /// Clear it only once this condition holds too, such as '$.state.celsius < 6'
     #[arg(long, value_name = "CONDITION")]
@@ -67,15 +67,6 @@ pub(crate) struct Set {
     /// Only check the alert, and print the objects that meet its condition now
     #[arg(long)]
     dry_run: bool,
-}
-
-fn duration_s(text: &str) -> Result<u32, String> {
-    let seconds = if matches!(text, "0" | "0s") {
-        0
-    } else {
-        times::seconds(text)?
-    };
-    u32::try_from(seconds).map_err(|_| "write at most 100 years".to_owned())
 }
 
 fn path(name: &str) -> String {

@@ -21,7 +21,7 @@ pub(crate) struct Children {
     #[arg(long, value_name = "NAME")]
     start: Option<String>,
     #[command(flatten)]
-    moment: AsOf,
+    pub(super) moment: AsOf,
     #[command(flatten)]
     read: ReadOptions,
 }

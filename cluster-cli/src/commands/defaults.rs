@@ -24,8 +24,8 @@ pub(crate) enum Commands {
     Set {
         /// The root of the subtree
         topic: TopicName,
-        /// Delete values after this many seconds
-        #[arg(long, value_name = "SECONDS", required_unless_present = "no_expiry")]
+        /// Delete values after this time, such as 90s or 7d
+        #[arg(long, value_name = "DURATION", value_parser = times::seconds::<u32>, required_unless_present = "no_expiry")]
         expiry: Option<u32>,
         /// Values of this subtree do not expire, despite a default above it
         #[arg(long, conflicts_with = "expiry")]

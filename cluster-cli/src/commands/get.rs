@@ -17,7 +17,7 @@ pub(crate) struct Get {
     /// The topic
     topic: String,
     #[command(flatten)]
-    moment: AsOf,
+    pub(super) moment: AsOf,
     #[command(flatten)]
     read: ReadOptions,
 }

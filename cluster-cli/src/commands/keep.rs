@@ -52,7 +52,7 @@ pub(crate) struct Set {
     #[arg(long)]
     events: bool,
     /// The expiry of a message that has none, such as 3600 or 7d
-    #[arg(long, value_name = "DURATION", value_parser = expiry_s)]
+    #[arg(long, value_name = "DURATION", value_parser = times::nonzero_seconds)]
     expiry: Option<NonZeroU32>,
     /// With --to: delete the copy when its original is deleted, or gets an empty retained message
     #[arg(long, requires = "to", conflicts_with = "events")]
@@ -63,11 +63,6 @@ pub(crate) struct Set {
     /// With --replay: do not ask if devices seem to subscribe to these topics
     #[arg(long, short)]
     yes: bool,
-}
-
-fn expiry_s(text: &str) -> Result<NonZeroU32, String> {
-    let seconds = u32::try_from(times::seconds(text)?).ok().and_then(NonZeroU32::new);
-    seconds.ok_or_else(|| format!("write 1 to {} seconds", u32::MAX))
 }
 
 fn path(name: &str) -> String {

@@ -38,8 +38,8 @@ pub(crate) struct LinkOptions {
     /// Pass values on as events, without the retain flag
     #[arg(long, help_heading = HEADING)]
     clear_retain: bool,
-    /// Ping the broker after so many seconds without traffic [default: 60]
-    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u16).range(1..), help_heading = HEADING)]
+    /// Ping the broker after this time without traffic [default: 60s]
+    #[arg(long, value_name = "DURATION", value_parser = crate::times::seconds::<u16>, help_heading = HEADING)]
     keep_alive: Option<u16>,
     /// The protocol to name in the TLS handshake, such as x-amzn-mqtt-ca
     #[arg(long, value_name = "PROTOCOL", help_heading = HEADING)]

@@ -45,7 +45,7 @@ pub(crate) struct List {
     #[arg(long, conflicts_with_all = ["limit", "values", "reverse"])]
     count: bool,
     #[command(flatten)]
-    moment: AsOf,
+    pub(super) moment: AsOf,
     #[command(flatten)]
     read: ReadOptions,
 }

@@ -49,8 +49,8 @@ pub(crate) struct Add {
     /// The member to remove once the new node is a voter
     #[arg(long, value_name = "ID", conflicts_with = "learner")]
     replace: Option<u64>,
-    /// Validity of the token in seconds [default: 3600]
-    #[arg(long, value_name = "SECONDS")]
+    /// Validity of the token [default: 1h]
+    #[arg(long, value_name = "DURATION", value_parser = crate::times::seconds::<u64>)]
     expires: Option<u64>,
     /// Print what would happen and change nothing
     #[arg(long)]

@@ -56,6 +56,7 @@ use ureq::http::Method;
 use crate::client::{Call, Client};
 use crate::error::CliError;
 use crate::output::Output;
+use crate::times::Moment;
 
 /// The commands.
 #[derive(Debug, Subcommand)]
@@ -190,6 +191,19 @@ impl Command {
             Self::Cert(cert) => Some(cert.run(output)),
             Self::Completion(completion) => Some(completion.run(output)),
             Self::Man(man) => Some(man.run()),
+            _ => None,
+        }
+    }
+
+    /// The earlier moment that the command names, if any.
+    pub(crate) fn moment(&mut self) -> Option<&mut Moment> {
+        match self {
+            Self::Get(get) => get.moment.given(),
+            Self::List(list) => list.moment.given(),
+            Self::Children(children) => children.moment.given(),
+            Self::Query(query) => query.moment.given(),
+            Self::Export(export) => export.moment.given(),
+            Self::History(history::Commands::Revert { to, .. }) => Some(to),
             _ => None,
         }
     }

@@ -18,8 +18,8 @@ pub(crate) enum Commands {
         #[arg(default_value = "presence/%c")]
         topic: String,
         /// Delete the topic of a disconnected client after this time, if it has an identifier that the client has chosen freely
-        #[arg(long, value_name = "TIME", default_value = "1d", value_parser = times::seconds)]
-        keep: u64,
+        #[arg(long, value_name = "TIME", default_value = "1d", value_parser = times::seconds::<u32>)]
+        keep: u32,
     },
     /// Switch presence off, and delete the topics of the connected clients
     Delete,

@@ -3,6 +3,7 @@
 use std::io::Read;
 use std::path::PathBuf;
 
+use banyan_api::duration::parse_seconds;
 use banyan_api::write::PutAnswer;
 use clap::Args;
 use ureq::http::Method;
@@ -25,21 +26,29 @@ pub(crate) struct Put {
     /// Content type of the payload
     #[arg(long, value_name = "MEDIA TYPE")]
     content_type: Option<String>,
-    /// Delete the topic after this many seconds
-    #[arg(long, value_name = "SECONDS")]
-    expiry: Option<u32>,
+    /// Delete the topic after this time, such as 90s or 7d; `never` refuses the default expiry
+    #[arg(long, value_name = "DURATION", value_parser = expiry)]
+    expiry: Option<String>,
     /// Write only if the topic is at this revision; 0: only if it has no value
     #[arg(long, value_name = "REVISION", conflicts_with = "if_absent")]
     if_revision: Option<u64>,
     /// Write only if the topic has no value
     #[arg(long)]
     if_absent: bool,
-    /// Timestamp of the value, in Unix time; a value older than the stored one changes nothing
-    #[arg(long, value_name = "TIME")]
+    /// Timestamp of the value, such as 1490347944.893, 2026-12-01T08:00Z or -10m; a value older than the stored one changes nothing
+    #[arg(long, value_name = "TIME", value_parser = times::time, allow_hyphen_values = true)]
     timestamp: Option<String>,
     /// A user property; can be repeated
     #[arg(long, value_name = "NAME=VALUE")]
     user_property: Vec<String>,
+}
+
+/// The value of the header `Banyan-Expiry`.
+fn expiry(text: &str) -> Result<String, &'static str> {
+    match text {
+        "never" => Ok(text.to_owned()),
+        _ => parse_seconds(text).map(|seconds: u32| seconds.to_string()),
+    }
 }
 
 impl Put {
@@ -67,7 +76,7 @@ impl Put {
     fn call(&self, body: Vec<u8>) -> Call<'static> {
         let mut headers = vec![
             ("Content-Type", self.content_type.clone()),
-            ("Banyan-Expiry", self.expiry.map(|seconds| seconds.to_string())),
+            ("Banyan-Expiry", self.expiry.clone()),
             ("Banyan-Timestamp", self.timestamp.clone()),
             ("If-Match", self.if_revision.map(|revision| format!("\"{revision}\""))),
             ("If-None-Match", self.if_absent.then(|| "*".to_owned())),

@@ -20,8 +20,8 @@ pub(super) struct Waiting {
     /// Do not wait for completion
     #[arg(long)]
     pub(super) no_wait: bool,
-    /// Maximum time to wait in seconds; the operation continues by itself afterwards
-    #[arg(long, value_name = "SECONDS", default_value_t = 600)]
+    /// Maximum time to wait; the operation continues by itself afterwards
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = banyan_api::duration::parse_seconds::<u64>)]
     timeout: u64,
 }
 

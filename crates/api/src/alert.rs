@@ -22,6 +22,7 @@ pub struct AlertSettings {
     ///
     /// In seconds.
     #[serde(default)]
+    #[serde(deserialize_with = "crate::duration::seconds")]
     pub for_s: u32,
     /// A further condition for clearing: the alert is cleared when `until` is true and `where` is false.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -13,7 +13,7 @@ pub struct Defaults {
     ///
     /// In seconds; `null` means unlimited.
     // Required: an empty body must not switch the expiry off.
-    #[serde(deserialize_with = "Option::deserialize")]
+    #[serde(deserialize_with = "crate::duration::seconds")]
     #[schemars(range(min = 1))]
     pub expiry_s: Option<u32>,
 }

@@ -87,6 +87,7 @@ pub struct GroupPolicy {
     ///
     /// In seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "crate::duration::seconds")]
     pub ack_timeout_s: Option<NonZeroU32>,
     /// A message becomes a dead letter after this many failed deliveries. A message that crashes its workers is delivered at least
     /// three times.
@@ -97,6 +98,7 @@ pub struct GroupPolicy {
     pub dead_letters: Option<String>,
     /// Messages wait for this long after the last worker has left; 0 ends the group at once. The default is a day.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "crate::duration::seconds")]
     pub idle_timeout_s: Option<u32>,
     /// Confirms that the policy is meant for the groups of several users. A reader of the dead letters then sees the messages of
     /// all these users.

@@ -29,6 +29,7 @@ pub struct KeepSettings {
     ///
     /// In seconds.
     #[serde(default)]
+    #[serde(deserialize_with = "crate::duration::seconds")]
     pub expiry_s: Option<NonZeroU32>,
     /// Whether deleting the original topic also deletes its copy at `to`.
     ///

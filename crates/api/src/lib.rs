@@ -1,6 +1,6 @@
 //! The bodies of Banyan's HTTP API, and its error types.
 //!
-//! Only data and its serialisation: no client, no server, no code of the node. Answers have times as microseconds since the Unix
+//! Only data and its serialisation: no client and no server. Answers have times as microseconds since the Unix
 //! epoch in bodies, and Unix seconds with a fraction ([`timestamp`]) in headers and parameters. The documentation of the bodies and their
 //! fields is also that of `/openapi.json`.
 //!
@@ -40,7 +40,7 @@
 //! | [`compare`] | whether the cluster has given secrets |
 //! | [`problem`] | errors, RFC 9457 |
 //! | [`schema`] | JSON schemas of texts with a syntax |
-//! | [`timestamp`] | times as text |
+//! | [`timestamp`], [`duration`] | points and lengths of time as text |
 //! | [`url`] | the URLs of remote databases |
 
 pub mod alert;
@@ -55,6 +55,7 @@ pub mod defaults;
 pub mod definition;
 pub mod disconnect;
 pub mod drain;
+pub mod duration;
 pub mod group;
 pub mod history;
 pub mod job;

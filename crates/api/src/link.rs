@@ -34,6 +34,7 @@ pub struct LinkSettings {
     ///
     /// In seconds. For a link that is older than version 0.6, it is 30.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "crate::duration::seconds")]
     pub keep_alive_s: Option<u16>,
     /// The protocol that the link names in the TLS handshake, such as `x-amzn-mqtt-ca`.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -23,6 +23,7 @@ pub struct HistorySettings {
     ///
     /// In seconds; `null`: no limit.
     #[serde(default = "default_keep_s")]
+    #[serde(deserialize_with = "crate::duration::seconds")]
     pub keep_s: Option<u64>,
     /// The largest number of changes that the history keeps.
     ///

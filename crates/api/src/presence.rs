@@ -17,6 +17,7 @@ pub struct PresenceSettings {
     ///
     /// In seconds.
     #[serde(default = "one_day")]
+    #[serde(deserialize_with = "crate::duration::seconds")]
     pub keep_s: u32,
 }
 

@@ -86,6 +86,14 @@ pub struct Publish {
     pub overridden: Vec<&'static str>,
 }
 
+impl Publish {
+    /// Whether it is an item that a node has returned. Such an item has members that cannot be written.
+    #[must_use]
+    pub fn is_record(&self) -> bool {
+        self.unknown.iter().any(|name| name == "revision")
+    }
+}
+
 /// The members of a [`Publish`] as a request contains them. Serde buffers flattened members, which loses the original
 /// text of a JSON value: digits beyond 64 bits and the order of members.
 #[derive(Deserialize, JsonSchema)]
@@ -102,7 +110,7 @@ struct Members {
     #[serde(default)]
     retain: bool,
     /// With `retain`: the time at which the value was true; the newest wins. Unix time in seconds, milliseconds,
-    /// microseconds or nanoseconds.
+    /// microseconds or nanoseconds; or a text such as `2026-12-01T08:00Z` or `-10m`.
     #[schemars(with = "Option<f64>", range(min = 0))]
     timestamp: Option<Box<RawValue>>,
     /// The same, always in microseconds.
@@ -116,7 +124,7 @@ struct Members {
     if_present: Option<bool>,
     /// For ten minutes, a message with the same id, topic and payload changes nothing and gets the first result.
     write_id: Option<String>,
-    /// The time at which the message expires: Unix time in any unit of `timestamp`.
+    /// The time at which the message expires, in any form of `timestamp`.
     #[schemars(with = "Option<f64>", range(min = 0))]
     expires_at: Option<Box<RawValue>>,
     /// The default expiry of the subtree does not apply. Not together with an expiry.
@@ -148,6 +156,7 @@ struct Members {
 #[schemars(description = "")]
 pub(crate) struct Details {
     /// Seconds until the message expires.
+    #[serde(default, deserialize_with = "crate::duration::seconds")]
     expiry_s: Option<u32>,
     /// As in `properties`.
     content_type: Option<String>,
@@ -285,6 +294,7 @@ pub struct Properties {
     pub correlation_data_base64: Option<String>,
     /// Seconds until the message expires.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "crate::duration::seconds")]
     pub message_expiry_s: Option<u32>,
     /// Name and value of each user property, in order.
     #[serde(skip_serializing_if = "Vec::is_empty")]

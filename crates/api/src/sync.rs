@@ -19,12 +19,14 @@ pub struct DatabaseSettings {
     ///
     /// In seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "crate::duration::seconds")]
     pub pace: Option<u32>,
     /// The time for which deletions are stored for clients that are offline. The default is 365 days.
     ///
     /// In seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
+    #[serde(default, deserialize_with = "crate::duration::seconds")]
     pub keep_deletions: Option<u32>,
     /// Whether all users share the `_local` documents, except for checkpoints. The default is false.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -1,7 +1,10 @@
 //! Timestamps as text.
 
+use banyan_core::timestamp::{Author, parse_json_time_us, parse_timestamp_us};
 use time::OffsetDateTime;
 use time::format_description::well_known::{Iso8601, Rfc3339};
+
+use crate::duration;
 
 /// Microseconds in a second.
 const US_PER_S: u64 = 1_000_000;
@@ -53,6 +56,42 @@ pub fn parse_date(text: &str) -> Option<u64> {
     u64::try_from(time.ok()?.unix_timestamp_nanos() / 1_000).ok()
 }
 
+/// Parses a point in time as microseconds: Unix time in any unit, a [date](parse_date), or a distance from `now_us` such as `-10m` or
+/// `+1h`. This is the one parser for options, headers, parameters, fields and imports.
+///
+/// # Errors
+/// The advice for another text.
+pub fn parse_time(text: &str, now_us: u64) -> Result<u64, &'static str> {
+    // Without a unit, `-10` would be a time before 1970.
+    let distance_us = |length: &str| match length.ends_with(char::is_alphabetic) {
+        true => u64::try_from(duration::parse(length).ok()?.as_micros()).ok(),
+        false => None,
+    };
+    let time_us = if let Some(earlier_us) = text.strip_prefix('-').and_then(distance_us) {
+        Some(now_us.saturating_sub(earlier_us))
+    } else if let Some(later_us) = text.strip_prefix('+').and_then(distance_us) {
+        now_us.checked_add(later_us)
+    } else {
+        parse_timestamp_us(text).ok().flatten().or_else(|| parse_date(text))
+    };
+    time_us.ok_or(
+        "write Unix time such as 1490347944.893743, a date with time and offset such as 2026-12-01T08:00Z, or a distance from now \
+         such as -10m or +1h",
+    )
+}
+
+/// As [`parse_time`], for the JSON text of a number or a string.
+///
+/// # Errors
+/// As that function.
+pub fn parse_json_time(json: &str, author: Author, now_us: u64) -> Result<u64, &'static str> {
+    match (author, parse_json_time_us(json, author)) {
+        (Author::Node, Ok(time_us)) => Ok(time_us),
+        // Some encoders escape the `+` of an offset.
+        _ => parse_time(serde_json::from_str::<String>(json).as_deref().unwrap_or(json), now_us),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -68,6 +107,26 @@ mod tests {
             (u64::MAX, "18446744073709.551615"),
         ] {
             assert_eq!(format_us(time_us), text);
+        }
+    }
+
+    #[test]
+    fn spellings_of_one_time() {
+        let time_us = 1_796_112_000_000_000;
+        for (text, now_us) in [
+            ("1796112000", 0),
+            ("1796112000000", 0),
+            ("2026-12-01T08:00Z", 0),
+            ("2026-12-01T09:00:00+01:00", 0),
+            ("-1m30s", time_us + 90_000_000),
+            ("+500ms", time_us - 500_000),
+        ] {
+            assert_eq!(parse_time(text, now_us), Ok(time_us), "{text}");
+        }
+        let escaped = r#""2026-12-01T09:00:00\u002B01:00""#;
+        assert_eq!(parse_json_time(escaped, Author::Client, 0), Ok(time_us));
+        for wrong in ["", "-10", "+10", "10m", "2026-12-01", "2026-12-01T08:00", "1e9"] {
+            assert!(parse_time(wrong, time_us).is_err(), "{wrong}");
         }
     }
 

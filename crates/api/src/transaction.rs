@@ -186,6 +186,7 @@ pub struct PatchOperation {
     /// The patch.
     pub json: Box<RawValue>,
     /// Seconds until the value expires, instead of its present expiry.
+    #[serde(default, deserialize_with = "crate::duration::seconds")]
     pub expiry_s: Option<u32>,
     /// Whether a topic without a value counts as `{}`. Otherwise the transaction then fails.
     #[serde(default)]

@@ -5,6 +5,7 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use banyan_api::duration::parse_seconds;
 use banyan_api::timestamp::parse_date;
 use serde_json::{Map, Value};
 use toml::Spanned;
@@ -302,8 +303,10 @@ impl Reader<'_> {
             ([key @ "keys"], _) if is_reference => serde_json::from_str(&read(key)?).map_err(|error| error.to_string()),
             (["expiry_s" | "keep_s" | "keep_changes"], Some(UNLIMITED)) if kind != Kind::Presence => Ok(Value::Null),
             (["bytes" | "keep_bytes"] | ["limits", "bytes_per_s"], Some(size)) => parse_bytes(size).map(Value::from),
-            ([key], Some(length)) if key.ends_with("_s") || ["pace", "keep_deletions"].contains(key) => {
-                times::seconds(length).map(Value::from)
+            ([key] | ["mqtt", key], Some(length))
+                if key.ends_with("_s") || ["pace", "keep_deletions"].contains(key) =>
+            {
+                Ok(parse_seconds::<u64>(length)?.into())
             }
             _ => Ok(json),
         }

@@ -56,7 +56,7 @@ pub(crate) struct Export {
     #[arg(long, requires = "file")]
     overwrite: bool,
     #[command(flatten)]
-    moment: AsOf,
+    pub(super) moment: AsOf,
     #[command(flatten)]
     read: ReadOptions,
 }

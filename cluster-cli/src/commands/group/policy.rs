@@ -2,6 +2,7 @@
 
 use std::num::{NonZeroU8, NonZeroU32};
 
+use banyan_api::duration::parse_seconds;
 use banyan_api::group::GroupPolicy;
 use banyan_core::limits::TOPIC_LEVELS_MAX;
 use clap::Args;
@@ -28,7 +29,7 @@ pub(crate) struct PolicyChanges {
     #[arg(long, value_name = "TOPIC")]
     dead_letters: Option<String>,
     /// Keep the messages for this time after the last worker has left; 0s ends the group at once [default: 24h]
-    #[arg(long, value_name = "TIME", value_parser = idle_timeout)]
+    #[arg(long, value_name = "TIME", value_parser = parse_seconds::<u32>)]
     idle_timeout: Option<u32>,
 }
 
@@ -52,19 +53,7 @@ fn key_levels(text: &str) -> Result<Setting<NonZeroU8>, String> {
 }
 
 fn timeout(text: &str) -> Result<Setting<NonZeroU32>, String> {
-    let seconds = times::seconds(text)
-        .ok()
-        .and_then(|seconds| u32::try_from(seconds).ok());
-    Setting::parse(text, seconds.and_then(NonZeroU32::new), "a time such as 60s or 10m")
-}
-
-fn idle_timeout(text: &str) -> Result<u32, String> {
-    let seconds = times::seconds(text)
-        .ok()
-        .and_then(|seconds| u32::try_from(seconds).ok());
-    seconds
-        .or(["0", "0s"].contains(&text).then_some(0))
-        .ok_or_else(|| "write a time such as 10m or 7d, or 0s".to_owned())
+    Setting::parse(text, times::nonzero_seconds(text).ok(), "a time such as 60s or 10m")
 }
 
 fn count(text: &str) -> Result<Setting<NonZeroU32>, String> {

@@ -104,6 +104,10 @@ impl AsOf {
         self.as_of.is_some()
     }
 
+    pub(super) fn given(&mut self) -> Option<&mut Moment> {
+        self.as_of.as_mut().map(|(moment, _)| moment)
+    }
+
     pub(super) fn parameter(&self) -> (&'static str, Option<String>) {
         match &self.as_of {
             Some((Moment::Time(time), _)) => ("as_of_time", Some(time.clone())),

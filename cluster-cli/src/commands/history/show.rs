@@ -1,11 +1,12 @@
 //! `history show`: earlier values, or their numbers by steps of time.
 
 use banyan_api::changes::ChangeItem;
+use banyan_api::duration::parse_offset_s;
 use banyan_api::past::{PastPage, PastStep};
 use banyan_api::timestamp::format_utc;
 use clap::Args;
 
-use super::{csv_rows, warn_if_partial};
+use super::{csv_rows, fail_if_partial};
 use crate::client::{Call, Client};
 use crate::commands::list::{VALUE_CHARACTERS, page_limit};
 use crate::commands::{ReadOptions, change_text};
@@ -208,14 +209,6 @@ fn value_row(item: &ChangeItem) -> [String; 6] {
         or_dash(record.user.as_ref()),
         shorten(&change_text(item), VALUE_CHARACTERS),
     ]
-}
-
-fn offset_s(text: &str) -> Result<i128, String> {
-    match text.strip_prefix('-') {
-        _ if text.trim_end_matches(['s', 'm', 'h']) == "0" => Ok(0),
-        Some(earlier) => times::seconds(earlier).map(|seconds| -i128::from(seconds)),
-        None => times::seconds(text).map(i128::from),
-    }
 }
 
 /// With fewer digits, which hides the rounding errors of the sum.

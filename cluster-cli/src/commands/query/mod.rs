@@ -73,7 +73,7 @@ pub(crate) struct Query {
     #[arg(long, requires = "patch")]
     yes: bool,
     #[command(flatten)]
-    moment: AsOf,
+    pub(super) moment: AsOf,
     #[command(flatten)]
     read: ReadOptions,
 }

@@ -29,10 +29,10 @@ pub(crate) enum Commands {
         #[arg(long = "deny", value_name = "RULE")]
         deny: Vec<String>,
         /// When it expires: 90s, 15m, 8h or 30d from now; by default never
-        #[arg(long, value_name = "TIME", value_parser = seconds)]
+        #[arg(long, value_name = "TIME", value_parser = seconds::<u64>)]
         expires: Option<u64>,
         /// After which time without a use it ends, 1h or more: 30d; by default never
-        #[arg(long, value_name = "TIME", value_parser = seconds)]
+        #[arg(long, value_name = "TIME", value_parser = seconds::<u64>)]
         idle: Option<u64>,
         /// An MQTT client identifier that it may use, exact or ending in *; can be repeated
         #[arg(long = "client-id", value_name = "ID")]

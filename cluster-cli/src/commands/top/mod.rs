@@ -30,16 +30,16 @@ const KEY_INTERVAL: Duration = Duration::from_millis(100);
 /// Arguments of `top`.
 #[derive(Debug, Args)]
 pub(crate) struct Top {
-    /// Seconds between two requests to the cluster
-    #[arg(long, value_name = "SECONDS", default_value_t = 1.0, value_parser = interval)]
+    /// Time between two requests to the cluster
+    #[arg(long, value_name = "DURATION", default_value_t = 1.0, value_parser = interval)]
     interval: f64,
 }
 
 fn interval(text: &str) -> Result<f64, String> {
-    let seconds: f64 = text.parse().map_err(|_| "not a number".to_owned())?;
+    let seconds = banyan_api::duration::parse(text)?.as_secs_f64();
     match (0.2..=3600.0).contains(&seconds) {
         true => Ok(seconds),
-        false => Err("between 0.2 and 3600".to_owned()),
+        false => Err("write 200ms to 1h".to_owned()),
     }
 }
 

@@ -57,6 +57,7 @@ pub struct IssuerSettings {
     ///
     /// In seconds. With 0, no earlier answer counts then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "crate::duration::seconds")]
     pub login_grace_s: Option<u64>,
     /// Whether `login_url` may use plain HTTP to another machine.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -187,9 +187,11 @@ pub struct TokenSettings {
     pub rules: Vec<String>,
     /// Seconds until it expires; `null`: it does not.
     #[serde(default)]
+    #[serde(deserialize_with = "crate::duration::seconds")]
     pub expires_s: Option<u64>,
     /// Seconds without a use after which it ends, 3,600 or more; `null`: it does not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "crate::duration::seconds")]
     pub idle_s: Option<u64>,
     /// Client identifiers that it may use, exact or ending in `*`; `null`: any.
     #[serde(default)]
@@ -227,6 +229,7 @@ pub const SIGN_IN_S_MAX: u64 = 12 * 3_600;
 pub struct SignIn {
     /// Seconds after which the token expires: 1 to 43,200, which is the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "crate::duration::seconds")]
     pub expires_s: Option<u64>,
 }
 

@@ -3,10 +3,11 @@
 use banyan_api::problem::ProblemKind;
 use banyan_api::publish::{Properties, Publish};
 use banyan_api::record::{Payload, decode_base64};
+use banyan_api::timestamp::parse_json_time;
 use banyan_core::command::{Condition, Delete, Event, Operation, Put};
 use banyan_core::control::{self, ControlError, ControlNames, PropertyCarrier, WriteProperties, both_conditions};
 use banyan_core::metadata::{Metadata, MetadataBuilder};
-use banyan_core::timestamp::{Author, parse_json_time_us};
+use banyan_core::timestamp::Author;
 use banyan_core::topic::{Reserved, TopicName, is_reply};
 use banyan_service::Service;
 use bytes::Bytes;
@@ -40,18 +41,19 @@ pub(crate) fn translate(
     }
     let mut ignored = message.overridden.clone();
     let payload = payload_bytes(&message.payload)?;
+    let now_us = requester.service.now_us();
     let WriteProperties {
         timestamp_us,
         condition,
         never_expires,
         mut metadata,
     } = match message.retain {
-        true => of_write(message, names, requester.service.now_us(), &mut ignored)?,
+        true => of_write(message, names, now_us, &mut ignored)?,
         false => of_event(message, names, &mut ignored)?,
     };
     let in_properties = names.and_then(|_| control::take_write_id(&mut metadata));
     refuse_too_large(requester, &topic, &metadata, &payload)?;
-    let expiry_s = expiry_s(message, requester.service.now_us(), &mut ignored)?;
+    let expiry_s = expiry_s(message, now_us, &mut ignored)?;
     let publisher = requester.publisher.clone();
     let operation = match (message.retain, payload.is_empty()) {
         (false, _) => Operation::Event(Event {
@@ -78,7 +80,9 @@ pub(crate) fn translate(
             publisher,
             timestamp_us,
             expiry_s,
-            never_expires: message.never_expires || never_expires && expiry_s.is_none(),
+            // The copy of a value that does not expire gets no default expiry.
+            never_expires: message.never_expires
+                || ((never_expires || message.is_record()) && expiry_s.is_none()),
             condition,
             qos,
         }),
@@ -128,10 +132,10 @@ fn of_write(
         .into_iter()
         .flatten()
         .try_fold(write.condition, both_conditions)?;
-    let is_record = message.unknown.iter().any(|name| name == "revision");
+    let is_record = message.is_record();
     let author = if is_record { Author::Node } else { Author::Client };
     write.timestamp_us = match (
-        time_us("timestamp", message.timestamp.as_deref(), author)?,
+        time_us("timestamp", message.timestamp.as_deref(), author, now_us)?,
         message.timestamp_us,
     ) {
         // This undoes a deletion, against which the timestamp of the record would lose.
@@ -140,7 +144,7 @@ fn of_write(
             None
         }
         (Some(one), Some(other)) if one != other => {
-            ignored.push("timestamp");
+            overrule(message, "timestamp", "give either timestamp or timestamp_us", ignored)?;
             Some(other)
         }
         (one, other) => one.or(other).or(write.timestamp_us),
@@ -158,14 +162,25 @@ fn of_event(
             r#"Conditions and timestamp_us apply to values; add "retain":true."#,
         ));
     }
-    // The events of `GET /v1/messages` have one.
-    ignored.extend(message.timestamp.as_ref().map(|_| "timestamp"));
+    if message.timestamp.is_some() {
+        let advice = r#"an event has none; add "retain":true, or put the time into the payload"#;
+        overrule(message, "timestamp", advice, ignored)?;
+    }
     let metadata = metadata(&message.properties)?;
     if names.is_some() {
         control::refuse_sequence(&metadata)?;
         control::check_names(&metadata, PropertyCarrier::Event)?;
     }
     Ok(plain(metadata))
+}
+
+/// Refuses the member `name`, which cannot take effect. In a record a node has written it, so there it is only listed as ignored.
+fn overrule(message: &Publish, name: &'static str, advice: &str, ignored: &mut Vec<&str>) -> Result<(), Failure> {
+    if !message.is_record() {
+        return Err(Failure::body(format!("{name}: {advice}.")));
+    }
+    ignored.push(name);
+    Ok(())
 }
 
 impl From<ControlError> for Failure {
@@ -175,8 +190,15 @@ impl From<ControlError> for Failure {
 }
 
 /// The point in time in the member `name`, microseconds since the Unix epoch.
-pub(super) fn time_us(name: &str, member: Option<&RawValue>, author: Author) -> Result<Option<u64>, Failure> {
-    let parsed = member.map(|time| parse_json_time_us(time.get(), author)).transpose();
+pub(super) fn time_us(
+    name: &str,
+    member: Option<&RawValue>,
+    author: Author,
+    now_us: u64,
+) -> Result<Option<u64>, Failure> {
+    let parsed = member
+        .map(|time| parse_json_time(time.get(), author, now_us))
+        .transpose();
     parsed.map_err(|advice| Failure::body(format!("{name}: {advice}.")))
 }
 
@@ -187,11 +209,13 @@ fn expiry_s(message: &Publish, now_us: u64, ignored: &mut Vec<&str>) -> Result<O
         ));
     }
     if let Some(expiry_s) = message.properties.message_expiry_s {
-        ignored.extend(message.expires_at.as_ref().map(|_| "expires_at"));
+        if message.expires_at.is_some() {
+            overrule(message, "expires_at", "give either expires_at or expiry_s", ignored)?;
+        }
         return Ok(Some(expiry_s));
     }
     let has_passed = || Failure::body("expires_at: this Unix time has passed. For seconds from now, write expiry_s.");
-    time_us("expires_at", message.expires_at.as_deref(), Author::Client)?
+    time_us("expires_at", message.expires_at.as_deref(), Author::Client, now_us)?
         .map(|time_us| seconds_until(time_us, now_us).ok_or_else(has_passed))
         .transpose()
 }

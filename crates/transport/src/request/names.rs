@@ -68,25 +68,34 @@ pub(crate) fn is_restriction(name: &str) -> bool {
 /// The first of `messages` with a member that must not be ignored: its index, and the reason.
 pub(crate) fn first_refusal(messages: &[Publish]) -> Option<(usize, String)> {
     let mut seen = BTreeSet::new();
-    let unknown = messages
-        .iter()
-        .enumerate()
-        .flat_map(|(index, message)| message.unknown.iter().map(move |name| (index, message, name)));
-    unknown
-        .filter(|(_, _, name)| seen.insert(*name))
-        .take(EXAMINED_MAX)
-        .find_map(|(index, message, name)| Some((index, refusal_of_member(message, name)?)))
+    for (index, message) in messages.iter().enumerate() {
+        if !message.is_record() {
+            let Some(name) = message.unknown.first() else { continue };
+            let unknown = || {
+                format!(
+                    "The member `{}` is unknown. Remove it, or move it into the payload or user_properties.",
+                    shortened(name)
+                )
+            };
+            return Some((index, refusal_of_member(name).unwrap_or_else(unknown)));
+        }
+        // A record has members that cannot be written, so only mistakes are refused.
+        for name in message.unknown.iter().filter(|name| *name != "revision") {
+            if seen.len() < EXAMINED_MAX
+                && seen.insert(name)
+                && let Some(reason) = refusal_of_member(name)
+            {
+                return Some((index, reason));
+            }
+        }
+    }
+    None
 }
 
-fn refusal_of_member(message: &Publish, name: &str) -> Option<String> {
+/// The advice for a name that is recognisable as a mistake.
+fn refusal_of_member(name: &str) -> Option<String> {
     let shown = shortened(name);
     match meant_member(name) {
-        // Records have it.
-        _ if name == "revision" => None,
-        // Beside the right spelling it is no mistake.
-        Some("topic") => None,
-        Some("retain") if message.retain => None,
-        Some("payload") if message.payload.payload.is_some() => None,
         Some(member) => Some(format!("The member `{shown}` is unknown. Write `{member}`.")),
         None if spelling::is_same(name, "dry_run") => Some(format!("A message has no dry run. Remove `{shown}`.")),
         None => is_restriction(name).then(|| {

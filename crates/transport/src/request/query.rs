@@ -7,13 +7,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 
-use banyan_api::NDJSON;
 use banyan_api::list::LIMIT_MAX;
-use banyan_api::timestamp::parse_date;
+use banyan_api::timestamp::parse_time;
 use banyan_api::url::encode;
+use banyan_api::{NDJSON, duration};
 use banyan_budget::Conditions;
 use banyan_core::store::Direction;
-use banyan_core::timestamp::parse_timestamp_us;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_document::Condition;
 use banyan_security::Access;
@@ -106,11 +105,24 @@ impl Query {
     }
 
     /// A parameter that is a point in time, as microseconds since the Unix epoch.
-    pub(crate) fn time(&self, name: &str) -> Result<Option<u64>, Failure> {
-        // The `+` of an offset arrives as a space unless it is encoded.
-        self.get(name)
-            .map(|text| parse_time(&text.replace(' ', "+")).map_err(|advice| Failure::parameter(name, advice)))
-            .transpose()
+    pub(crate) fn time(&self, name: &str, now_us: u64) -> Result<Option<u64>, Failure> {
+        // A `+` arrives as a space unless it is encoded.
+        self.parsed(name, |text| parse_time(&text.replace(' ', "+"), now_us))
+    }
+
+    /// A parameter that is a duration, in seconds.
+    pub(crate) fn seconds<T: TryFrom<u64>>(&self, name: &str) -> Result<Option<T>, Failure> {
+        self.parsed(name, duration::parse_seconds)
+    }
+
+    /// A parameter in the syntax of `parse`, whose error is an advice.
+    pub(crate) fn parsed<T>(
+        &self,
+        name: &str,
+        parse: impl FnOnce(&str) -> Result<T, &'static str>,
+    ) -> Result<Option<T>, Failure> {
+        let parsed = self.get(name).map(parse).transpose();
+        parsed.map_err(|advice| Failure::parameter(name, format_args!("{advice}.")))
     }
 
     /// The value of a parameter.
@@ -280,12 +292,6 @@ impl Query {
     pub(crate) fn filter(&self) -> Result<Option<TopicFilter>, Failure> {
         Ok(self.get("filter").map(TopicFilter::parse).transpose()?)
     }
-}
-
-/// Parses Unix time in any unit, or a date with time and offset.
-pub(crate) fn parse_time(text: &str) -> Result<u64, &'static str> {
-    let time_us = parse_timestamp_us(text).ok().flatten().or_else(|| parse_date(text));
-    time_us.ok_or("write Unix time, or a date with time and offset such as 2026-12-01T08:00Z.")
 }
 
 fn split(raw: Option<&str>) -> impl Iterator<Item = (&str, &str)> {

@@ -60,7 +60,7 @@ fn each_mistake_has_its_line_and_nothing_changes() {
         ("[keeps.k]\nfilter = 'a/#/b'", "line 4: keeps.k.filter: "),
         (
             "[defaults.a]\nexpiry_s = '1 week'",
-            "line 4: defaults.a.expiry_s: write a time such as",
+            "line 4: defaults.a.expiry_s: write a duration such as",
         ),
         (
             "[sinks.s]\nfilters = ['a']\nto = 'http://ann:hunter2@a/'",

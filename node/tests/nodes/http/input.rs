@@ -49,13 +49,102 @@ fn an_older_value_loses_however_its_timestamp_is_written() {
 }
 
 #[test]
-fn times_in_other_formats_are_named_as_ignored() {
+fn a_time_is_understood_in_every_spelling_or_refused() {
     let node = Endpoint::in_memory();
-    for member in ["timestamp", "expires_at"] {
-        let answer = publish(&node, member, &json!({ member: "2026-12-01T08:00:00Z" }));
-        assert_eq!(answer.json()["ignored"], json!([member]));
-        assert_eq!(node.get("/v1/topics/t").text(), member);
+    let expires_near =
+        |time_us: u64| assert!(record(&node)["expires_at"].as_u64().unwrap().abs_diff(time_us) < 60_000_000);
+    let answer = publish(
+        &node,
+        "x",
+        &json!({ "timestamp": "2020-01-01T01:00+01:00", "expires_at": "2099-01-01T00:00:00Z" }),
+    );
+    assert_eq!(answer.json().get("ignored"), None);
+    assert_eq!(record(&node)["timestamp"], 1_577_836_800_000_000_u64);
+    expires_near(4_070_908_800_000_000);
+
+    let headers = [
+        ("Banyan-Timestamp", "2021-01-01T00:00Z"),
+        ("Banyan-Expires", "2098-01-01T00:00Z"),
+    ];
+    assert_eq!(node.call("PUT", "/v1/topics/t", &headers, b"y").status, 200);
+    expires_near(4_039_372_800_000_000);
+    let put = json!({ "put": { "topic": "t", "json": 1, "expires_at": "+1h" } });
+    let transaction = json!({ "if": [{ "topic": "t", "timestamp_before": "2021-01-01T00:01Z" }], "then": [put] });
+    assert_eq!(post(&node, "/v1/transactions", &transaction).json()["succeeded"], true);
+    expires_near(record(&node)["timestamp"].as_u64().unwrap() + 3_600_000_000);
+
+    for members in [
+        json!({ "timestamp": "yesterday" }),
+        json!({ "timestamp": -1 }),
+        json!({ "expires_at": "2099-01-01" }),
+        json!({ "expires_at": "2020-01-01T00:00Z" }),
+        json!({ "expires_at": true }),
+        json!({ "expires_at": "+1h", "expiry_s": 5 }),
+        json!({ "timestamp": 1, "timestamp_us": 2 }),
+        json!({ "valid_until": "2099-01-01T00:00Z" }),
+    ] {
+        publish(&node, "no", &members).is_problem(400, "invalid-body");
     }
+    assert_eq!(node.get("/v1/topics/t").text(), "1");
+}
+
+#[test]
+fn a_duration_may_have_a_unit() {
+    let node = Endpoint::in_memory();
+    let assert_expires_in_an_hour = || {
+        let record = record(&node);
+        let life_us = record["expires_at"].as_u64().unwrap() - record["timestamp"].as_u64().unwrap();
+        assert!(life_us.abs_diff(3_600_000_000) < 60_000_000, "{record}");
+    };
+    assert_eq!(
+        node.call("PUT", "/v1/topics/t", &[("Banyan-Expiry", "1h")], b"x")
+            .status,
+        201
+    );
+    assert_expires_in_an_hour();
+    for members in [
+        json!({ "expiry_s": "1h" }),
+        json!({ "properties": { "message_expiry_s": "60m" } }),
+    ] {
+        assert_eq!(publish(&node, "x", &members).status, 200);
+        assert_expires_in_an_hour();
+    }
+    publish(&node, "x", &json!({ "expiry_s": "soon" })).is_problem(400, "invalid-body");
+    for (path, body) in [
+        ("/v1/defaults/d", r#"{"expiry_s":"1h"}"#),
+        (
+            "/v1/histories/h",
+            r#"{"filter":"h/#","keep_s":"7d","keep_bytes":1048576}"#,
+        ),
+    ] {
+        let answer = node.call("PUT", path, &[], body.as_bytes());
+        assert!(answer.status < 300, "{path}: {answer:?}");
+    }
+    assert_eq!(node.get("/v1/defaults/d").json()["expiry_s"], 3_600);
+    for path in [
+        "/v1/history?filter=h/%23&from=-10m&to=+1h&step_s=5m&step_offset_s=-2h",
+        "/v1/changes?since=0&feed=longpoll&timeout=1s",
+    ] {
+        assert_eq!(node.get(path).status, 200, "{path}");
+    }
+}
+
+#[test]
+fn a_record_that_never_expires_gets_no_default_expiry() {
+    let node = Endpoint::in_memory();
+    node.put("t", "x");
+    assert_eq!(
+        node.call("PUT", "/v1/defaults/t", &[], br#"{"expiry_s":600}"#).status,
+        200
+    );
+    let mut copy = record(&node);
+    copy["timestamp"] = Value::Null;
+    copy["payload"] = json!("y");
+    assert_eq!(publish(&node, "y", &copy).status, 200);
+    assert_eq!(
+        (&record(&node)["payload"], &record(&node)["expires_at"]),
+        (&json!("y"), &Value::Null)
+    );
 }
 
 #[test]
@@ -185,7 +274,7 @@ fn a_listed_record_is_published_with_all_its_details() {
 }
 
 #[test]
-fn misspelt_members_are_refused_and_others_are_listed() {
+fn unknown_members_are_refused_except_in_a_record() {
     let node = Endpoint::in_memory();
     for (wrong, advice) in [
         ("retained", "`retain`"),
@@ -207,14 +296,17 @@ fn misspelt_members_are_refused_and_others_are_listed() {
         assert!(detail.starts_with("[1]: ") && detail.contains(advice), "{detail}");
     }
     assert_eq!(node.get("/v1/topics/t").status, 404);
-    let answer = publish(&node, "x", &json!({ "detail": 1, "percent": 2, "retained": true }));
-    assert_eq!(answer.json()["ignored"], json!(["detail", "percent", "retained"]));
-    let event = post(
-        &node,
-        "/v1/publish",
-        &json!({ "topic": "t", "payload": "x", "timestamp": 5 }),
+    let detail = publish(&node, "x", &json!({ "percent": 2 })).is_problem(400, "invalid-body");
+    assert!(detail.contains("`percent` is unknown. Remove it"), "{detail}");
+    let answer = publish(&node, "x", &json!({ "revision": 1, "percent": 2 }));
+    assert_eq!(answer.json()["ignored"], json!(["percent", "revision"]));
+    let mut event = json!({ "topic": "t", "payload": "x", "timestamp": 5 });
+    post(&node, "/v1/publish", &event).is_problem(400, "invalid-body");
+    event["revision"] = Value::Null;
+    assert_eq!(
+        post(&node, "/v1/publish", &event).json()["ignored"],
+        json!(["timestamp", "revision"])
     );
-    assert_eq!(event.json()["ignored"], json!(["timestamp"]));
     assert_eq!(publish(&node, "x", &json!({})).json().get("ignored"), None);
 }
 

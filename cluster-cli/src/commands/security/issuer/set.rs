@@ -55,7 +55,7 @@ pub(crate) struct Set {
     #[arg(long, value_name = "FILE")]
     secret_file: Option<PathBuf>,
     /// While that service fails, clients that it has accepted get in until this long after their answer's expiry; by default 1h. 0: never
-    #[arg(long, value_name = "DURATION", value_parser = parse_grace)]
+    #[arg(long, value_name = "DURATION", value_parser = banyan_api::duration::parse_seconds::<u64>)]
     grace: Option<u64>,
     /// Permit a --login-url without TLS on another machine, although the network can then read the passwords
     #[arg(long, requires = "login_url")]
@@ -216,13 +216,6 @@ fn risks(settings: &IssuerSettings) -> Vec<String> {
         )
     });
     writable.collect()
-}
-
-fn parse_grace(text: &str) -> Result<u64, String> {
-    match text {
-        "0" | "0s" => Ok(0),
-        _ => crate::times::seconds(text),
-    }
 }
 
 fn parse_pair(text: &str) -> Result<(String, String), &'static str> {

@@ -35,7 +35,7 @@ pub(crate) async fn add(http: Caller, target: RequestTarget) -> Answer {
             "cannot be combined with learner=true: the new member takes over a vote. Remove learner.",
         ));
     }
-    let lifetime_s = match query.number("expires_s")? {
+    let lifetime_s = match query.seconds::<u64>("expires_s")? {
         None => TOKEN_LIFETIME_S,
         Some(lifetime_s) if (1..=TOKEN_LIFETIME_MAX_S).contains(&lifetime_s) => lifetime_s,
         Some(_) => {

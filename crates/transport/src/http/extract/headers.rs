@@ -4,13 +4,12 @@
 use axum::http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, VARY, X_CONTENT_TYPE_OPTIONS};
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use axum::response::Response;
-use banyan_api::{VERBATIM_HEADER, timestamp};
+use banyan_api::{VERBATIM_HEADER, duration, timestamp};
 use banyan_core::command::{Condition, Operation};
 use banyan_core::control::{self, WriteProperties, both_conditions};
 use banyan_core::keyspace::TopicRecord;
 use banyan_core::metadata::{Metadata, MetadataBuilder};
 use banyan_core::state::Outcome;
-use banyan_core::timestamp::parse_timestamp_us;
 use banyan_core::topic::TopicName;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
@@ -77,7 +76,7 @@ impl Described {
         let in_headers = conditions::of_write(http, topic, request).await?;
         Ok(Self {
             condition: both_conditions(condition, in_headers).map_err(invalid)?,
-            timestamp_us: timestamp_us(request)?.or(in_properties_us),
+            timestamp_us: timestamp_us(request, http.service.now_us())?.or(in_properties_us),
             metadata,
             ignores_write_id: write_id.is_some() && http.key.is_some(),
             write_id,
@@ -130,22 +129,15 @@ pub(crate) fn is_verbatim(headers: &HeaderMap) -> Result<bool, Failure> {
 }
 
 /// `Banyan-Timestamp`, microseconds.
-pub(crate) fn timestamp_us(headers: &HeaderMap) -> Result<Option<u64>, Failure> {
-    time_us(headers, &BANYAN_TIMESTAMP, "Banyan-Timestamp")
+pub(crate) fn timestamp_us(headers: &HeaderMap, now_us: u64) -> Result<Option<u64>, Failure> {
+    time_us(headers, &BANYAN_TIMESTAMP, "Banyan-Timestamp", now_us)
 }
 
-fn time_us(headers: &HeaderMap, name: &HeaderName, shown: &str) -> Result<Option<u64>, Failure> {
-    let Some(text) = single(headers, name)? else {
-        return Ok(None);
-    };
-    match parse_timestamp_us(text) {
-        Ok(Some(time_us)) => Ok(Some(time_us)),
-        Ok(None) => Err(Failure::header(
-            shown,
-            "write Unix time as a decimal number, such as 1490347944.893743.",
-        )),
-        Err(error) => Err(Failure::header(shown, format_args!("{error}."))),
-    }
+fn time_us(headers: &HeaderMap, name: &HeaderName, shown: &str, now_us: u64) -> Result<Option<u64>, Failure> {
+    let parsed = single(headers, name)?.map(|text| timestamp::parse_time(text, now_us));
+    parsed
+        .transpose()
+        .map_err(|advice| Failure::header(shown, format_args!("{advice}.")))
 }
 
 const TWO_EXPIRIES: &str = "cannot be combined with Banyan-Expiry; send only one of them.";
@@ -164,7 +156,7 @@ pub(crate) fn expiry_s(headers: &HeaderMap, now_us: u64) -> Result<Option<u32>, 
     let invalid = |detail| Failure::header("Banyan-Expires", detail);
     match (
         duration_s(headers)?,
-        time_us(headers, &BANYAN_EXPIRES, "Banyan-Expires")?,
+        time_us(headers, &BANYAN_EXPIRES, "Banyan-Expires", now_us)?,
     ) {
         (Some(_), Some(_)) => Err(invalid(TWO_EXPIRIES)),
         (None, Some(time_us)) => message::seconds_until(time_us, now_us)
@@ -176,15 +168,10 @@ pub(crate) fn expiry_s(headers: &HeaderMap, now_us: u64) -> Result<Option<u32>, 
 
 /// `Banyan-Expiry`, seconds.
 fn duration_s(headers: &HeaderMap) -> Result<Option<u32>, Failure> {
-    let Some(text) = single(headers, &BANYAN_EXPIRY)? else {
-        return Ok(None);
-    };
-    let plain = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    plain
-        .then(|| text.parse().ok())
-        .flatten()
-        .map(Some)
-        .ok_or_else(|| Failure::header("Banyan-Expiry", "write whole seconds, at most 4294967295."))
+    let parsed = single(headers, &BANYAN_EXPIRY)?.map(duration::parse_seconds);
+    parsed
+        .transpose()
+        .map_err(|advice| Failure::header("Banyan-Expiry", format_args!("{advice}.")))
 }
 
 /// The default type that curl, wget and others send with every body. It does not describe the payload, so it is
@@ -290,9 +277,12 @@ mod tests {
 
     #[test]
     fn times_and_properties() {
-        assert_eq!(timestamp_us(&with(BANYAN_TIMESTAMP, "1.5")).unwrap(), Some(1_500_000));
+        assert_eq!(
+            timestamp_us(&with(BANYAN_TIMESTAMP, "1.5"), 0).unwrap(),
+            Some(1_500_000)
+        );
         for wrong in ["yesterday", "-1", "100000000000000000000"] {
-            assert!(timestamp_us(&with(BANYAN_TIMESTAMP, wrong)).is_err(), "{wrong}");
+            assert!(timestamp_us(&with(BANYAN_TIMESTAMP, wrong), 0).is_err(), "{wrong}");
         }
         assert_eq!(expiry_s(&with(BANYAN_EXPIRY, "60"), 0).unwrap(), Some(60));
         assert!(expiry_s(&with(BANYAN_EXPIRY, "-1"), 0).is_err());

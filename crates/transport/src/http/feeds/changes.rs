@@ -88,7 +88,7 @@ pub(crate) async fn serve<F: Future<Output = Answer>>(
 }
 
 async fn respond(http: &Caller, query: &Query, headers: &HeaderMap, kind: Kind, limit: Option<usize>) -> Answer {
-    let interval_ms = query.number_up_to("interval_ms", INTERVAL_MS_MAX)?;
+    let interval_ms = interval_ms(query)?;
     if interval_ms.is_some() && !matches!(kind, Kind::Stream(_)) {
         return Err(Failure::parameter(
             "interval_ms",
@@ -160,8 +160,20 @@ async fn respond(http: &Caller, query: &Query, headers: &HeaderMap, kind: Kind, 
     Ok(gzip::if_accepted(headers, response))
 }
 
+/// The parameter `interval_ms`: a number of milliseconds, or a duration with a unit.
+fn interval_ms(query: &Query) -> Result<Option<usize>, Failure> {
+    let duration = query
+        .get("interval_ms")
+        .filter(|text| text.ends_with(char::is_alphabetic));
+    let interval = duration.and_then(|text| banyan_api::duration::parse(text).ok());
+    match interval.and_then(|interval| usize::try_from(interval.as_millis()).ok()) {
+        Some(interval_ms @ 1..=INTERVAL_MS_MAX) => Ok(Some(interval_ms)),
+        _ => query.number_up_to("interval_ms", INTERVAL_MS_MAX),
+    }
+}
+
 fn kind(query: &Query) -> Result<Kind, Failure> {
-    let timeout = query.number::<u64>("timeout")?;
+    let timeout = query.seconds::<u64>("timeout")?;
     let kind = match query.get("feed") {
         None | Some("normal") => Kind::Normal,
         Some("longpoll") => {

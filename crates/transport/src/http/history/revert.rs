@@ -3,6 +3,7 @@
 use axum::Json;
 use axum::response::IntoResponse;
 use banyan_api::past::RevertRequest;
+use banyan_api::timestamp::parse_time;
 use banyan_core::command::Revert;
 use banyan_core::state::Outcome;
 use banyan_core::topic::{TopicFilter, TopicName};
@@ -13,7 +14,6 @@ use banyan_service::read::past::{Comparison, Moment, Target};
 use crate::http::access::Caller;
 use crate::http::extract::json::JsonBody;
 use crate::http::respond::problem::{Answer, Failure};
-use crate::request::query::parse_time;
 
 pub(crate) async fn post(http: Caller, body: JsonBody<RevertRequest>) -> Answer {
     let request = body.read().await?;
@@ -28,7 +28,7 @@ pub(crate) async fn post(http: Caller, body: JsonBody<RevertRequest>) -> Answer 
     let _stream_permit = http.list_streams.try_take(&http.access).ok_or(banyan_budget::Busy)?;
     let target = Target {
         filter: empty.filter.clone(),
-        moment: moment_of(&request)?,
+        moment: moment_of(&request, http.service.now_us())?,
         unchanged_since: request.unchanged_since,
         after: request.after.as_deref().map(TopicName::parse).transpose()?,
         is_dry_run: request.dry_run,
@@ -67,15 +67,15 @@ pub(crate) async fn post(http: Caller, body: JsonBody<RevertRequest>) -> Answer 
     Ok(Json(answer).into_response())
 }
 
-fn moment_of(request: &RevertRequest) -> Result<Moment, Failure> {
+fn moment_of(request: &RevertRequest, now_us: u64) -> Result<Moment, Failure> {
     match (request.to, &request.to_time) {
         _ if request.unchanged_since.is_none() && !request.dry_run => Err(Failure::body(
             r#"unchanged_since is missing. Send the request with "dry_run":true first, and use the revision of its answer."#,
         )),
         (Some(revision), None) => Ok(Moment::Revision(revision)),
-        (None, Some(time)) => parse_time(time.to_string().trim_matches('"'))
+        (None, Some(time)) => parse_time(time.to_string().trim_matches('"'), now_us)
             .map(Moment::Time)
-            .map_err(|advice| Failure::body(format!("to_time: {advice}"))),
+            .map_err(|advice| Failure::body(format!("to_time: {advice}."))),
         _ => Err(Failure::body("Give either to or to_time.")),
     }
 }

@@ -86,7 +86,7 @@ fn change(id: &'static str, summary: &'static str) -> Description {
 
 fn list_values() -> Description {
     let description = call("list_earlier_values", "List earlier values")
-        .explained("Times are Unix time in any unit, or ISO 8601 with an offset. A cursor contains the selection.")
+        .explained("Times are Unix time in any unit, ISO 8601 with an offset, or such as `-10m`. A cursor contains the selection.")
         .with(&[
             FILTER,
             query("topic", TOPIC_NAME, "Instead of `filter`: one topic."),

@@ -52,7 +52,7 @@ pub(super) const AS_OF: &[Parameter] = &[
     query(
         "as_of_time",
         Text,
-        "The same at a time: Unix time in any unit, or ISO 8601 with an offset.",
+        "The same at a time: Unix time in any unit, ISO 8601 with an offset, or such as `-10m`.",
     ),
 ];
 

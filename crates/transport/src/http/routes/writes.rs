@@ -33,12 +33,12 @@ const EXPIRY_OR_NEVER: Parameter = header(
 const TIMESTAMP: Parameter = header(
     "Banyan-Timestamp",
     Text,
-    "When it was true: Unix time in s, ms, µs or ns, such as `1490347944.893743`. The newest timestamp wins.",
+    "When it was true: Unix time in s, ms, µs or ns, such as `1490347944.893743`; or `2026-12-01T08:00Z`, or `-10m`. The newest timestamp wins.",
 );
 const EXPIRES: Parameter = header(
     "Banyan-Expires",
     Text,
-    "Instead of `Banyan-Expiry`: the Unix time at which the value is deleted.",
+    "Instead of `Banyan-Expiry`: the time at which the value is deleted, in any form of `Banyan-Timestamp`.",
 );
 const VERBATIM: Parameter = header(
     banyan_api::VERBATIM_HEADER,
@@ -216,7 +216,7 @@ fn publish_messages() -> Description {
     write(call("publish", "Publish messages"))
         .explained(
             "One message as in MQTT, or an array of up to 256, of which each succeeds or fails by itself. Headers apply to \
-             each. A misspelt member is refused; other unknown ones are listed in `ignored`.",
+             each. An unknown member is refused, except in an item that a node has returned.",
         )
         .with(&[
             header("If-Match", Text, "`*`: only if the topic holds a value."),

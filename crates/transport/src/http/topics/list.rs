@@ -125,7 +125,7 @@ pub(crate) async fn begin(
     query: &Query,
 ) -> Result<(List, Coverage, Option<Read>), Failure> {
     http.require_some(listing.filter().as_ref())?;
-    let (moment, mut coverage) = (moment::of(query)?, Coverage::default());
+    let (moment, mut coverage) = (moment::of(http, query)?, Coverage::default());
     if listing.selects_node_topics() && moment.is_none() {
         query.consistency()?;
         return Ok((

@@ -11,8 +11,8 @@ use crate::http::respond::problem::Failure;
 use crate::request::query::Query;
 
 /// The moment that `query` names, if any.
-pub(super) fn of(query: &Query) -> Result<Option<Moment>, Failure> {
-    match (query.number("as_of")?, query.time("as_of_time")?) {
+pub(super) fn of(http: &Caller, query: &Query) -> Result<Option<Moment>, Failure> {
+    match (query.number("as_of")?, query.time("as_of_time", http.service.now_us())?) {
         (Some(_), Some(_)) => Err(Failure::parameter(
             "as_of",
             "cannot be combined with as_of_time; use one of them.",
@@ -36,7 +36,7 @@ pub(super) fn rewind(
 /// Continues the list of `cursor`, which may be one of an earlier moment.
 pub(super) async fn resume(http: &Caller, cursor: Cursor, query: &Query) -> Result<(List, Coverage), Failure> {
     let (mut earlier, mut coverage) = (None, Coverage::default());
-    match (cursor.as_of(), of(query)?) {
+    match (cursor.as_of(), of(http, query)?) {
         (None, None) => {}
         (Some(revision), repeated) if !matches!(repeated, Some(Moment::Revision(other)) if other != revision) => {
             let snapshot = earlier.insert(http.service.reader().read(Consistency::AtLeast(revision)).await?);

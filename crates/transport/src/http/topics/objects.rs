@@ -108,7 +108,7 @@ fn weight(page: &ObjectPage) -> usize {
 impl Pages {
     async fn begin(http: &Caller, roots: Roots, query: &Query) -> Result<(Self, Option<Read>), Failure> {
         let question = question(&http.service, &http.access, query).await?;
-        let now_us = match moment::of(query)? {
+        let now_us = match moment::of(http, query)? {
             Some(Moment::Time(time_us)) => time_us,
             Some(_) if question.condition().is_some_and(Condition::has_age) => {
                 return Err(mistake("as_of", "`age()` needs a time; use as_of_time"));

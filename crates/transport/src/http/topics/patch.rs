@@ -47,7 +47,7 @@ async fn patch(http: &Caller, topic: TopicName, creates: bool, request: &HeaderM
     }
     let described = Described::of(http, &topic, request, &headers::user_properties(request)?).await?;
     if described.timestamp_us.is_some() {
-        let name = match headers::timestamp_us(request)? {
+        let name = match headers::timestamp_us(request, http.service.now_us())? {
             Some(_) => "Banyan-Timestamp",
             None => "Banyan-User-Property",
         };

@@ -7,7 +7,6 @@ use axum::response::IntoResponse;
 use banyan_api::publish::{EVENTS_MAX, Publish, PublishAnswer, PublishResult};
 use banyan_core::command::{Condition, Operation, RequestKey, Transaction};
 use banyan_core::state::Outcome;
-use banyan_core::timestamp::{Author, parse_json_time_us};
 use banyan_service::write::events::Route;
 use futures_util::future::join_all;
 
@@ -23,7 +22,6 @@ pub(crate) async fn post(http: Caller, headers: HeaderMap, body: Body) -> Answer
     let text = json_text(&body)?;
     let is_array = text.trim_start().starts_with('[');
     let mut messages = parse(text, is_array)?;
-    messages.iter_mut().for_each(ignore_foreign_times);
     complete(&mut messages, &headers, http.service.now_us())?;
     // Otherwise only the first messages of an array might be refused.
     let begun = http.access.begin_writing();
@@ -64,18 +62,7 @@ pub(crate) async fn post(http: Caller, headers: HeaderMap, body: Body) -> Answer
     Ok(Json(results.collect::<Vec<_>>()).into_response())
 }
 
-/// These members have a meaning only if they contain Unix time. Otherwise the answer names them as ignored.
-fn ignore_foreign_times(message: &mut Publish) {
-    for (name, member) in [
-        ("timestamp", &mut message.timestamp),
-        ("expires_at", &mut message.expires_at),
-    ] {
-        let foreign = member.take_if(|time| parse_json_time_us(time.get(), Author::Client).is_err());
-        message.overridden.extend(foreign.map(|_| name));
-    }
-}
-
-/// A misspelt member fails the whole request, like one of the wrong type.
+/// An unknown member fails the whole request, like one of the wrong type.
 fn parse(text: &str, is_array: bool) -> Result<Vec<Publish>, Failure> {
     let messages = match is_array {
         true => serde_json::from_str(text).map_err(|error| format!("Invalid array of messages: {error}.")),
@@ -98,7 +85,7 @@ fn parse(text: &str, is_array: bool) -> Result<Vec<Publish>, Failure> {
 
 /// Applies the headers that describe a write to every message. The members of a message take precedence.
 fn complete(messages: &mut [Publish], request: &HeaderMap, now_us: u64) -> Result<(), Failure> {
-    let timestamp_us = headers::timestamp_us(request)?;
+    let timestamp_us = headers::timestamp_us(request, now_us)?;
     let (expiry_s, never_expires) = headers::expiry_s_or_never(request, now_us)?;
     let (condition, metadata) = (conditions::of_change(request)?, headers::user_properties(request)?);
     for message in messages {

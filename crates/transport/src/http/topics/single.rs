@@ -64,7 +64,7 @@ pub(crate) async fn read(http: &Caller, topic: &TopicName, query: &Query, reques
         json: query.flag("json", true)?,
         ..render::Shown::whole()
     };
-    let moment = moment::of(query)?;
+    let moment = moment::of(http, query)?;
     if topic.is_system() && moment.is_none() {
         query.consistency()?;
         return node_topics::read(http, topic, form, request);

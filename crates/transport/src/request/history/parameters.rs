@@ -2,6 +2,7 @@
 //!
 //! A cursor is JSON in base64url. It holds no snapshot: versions never change, so every node can continue it.
 
+use banyan_api::duration::parse_offset_s;
 use banyan_api::record::{decode_base64url, encode_base64url};
 use banyan_core::keyspace::history::Stamp;
 use banyan_core::position::MessagePosition;
@@ -33,11 +34,17 @@ pub(super) const SELECTING: [&str; 12] = [
 ];
 
 /// The selecting parameters of a request, as the client has written them.
-pub(super) struct Parameters(Map<String, Value>);
+pub(super) struct Parameters {
+    given: Map<String, Value>,
+    /// The time of the first page, so that `from=-10m` means the same on every page.
+    now_us: u64,
+}
 
 #[derive(Serialize, Deserialize)]
 struct Cursor {
     parameters: Map<String, Value>,
+    #[serde(default)]
+    now_us: u64,
     until: u64,
     first_horizon: u64,
     topic: String,
@@ -55,13 +62,15 @@ impl Parameters {
             .filter_map(|name| Some(((*name).to_owned(), query.get(name)?.into())))
             .collect();
         let Some(text) = query.get("cursor") else {
-            let parameters = Self(given);
+            let now_us = requester.service.now_us();
+            let parameters = Self { given, now_us };
             let selection = parameters.selection(requester).await?;
             return Ok((parameters, selection, None));
         };
         let cursor = decode_base64url(text).and_then(|bytes| serde_json::from_slice(&bytes).ok());
         let Cursor {
             parameters,
+            now_us,
             until,
             first_horizon,
             topic,
@@ -77,7 +86,10 @@ impl Parameters {
             timestamp_us,
             position: MessagePosition { revision, ordinal },
         });
-        let parameters = Self(parameters);
+        let parameters = Self {
+            given: parameters,
+            now_us,
+        };
         let selection = Selection {
             until,
             first_horizon: Some(first_horizon),
@@ -88,38 +100,35 @@ impl Parameters {
 
     /// Whether items have their payloads.
     pub(super) fn has_values(&self) -> Result<bool, Failure> {
-        Query::of_json(&self.0, &SELECTING)?.flag("values", true)
+        Query::of_json(&self.given, &SELECTING)?.flag("values", true)
     }
 
     async fn selection(&self, requester: &Requester) -> Result<Selection, Failure> {
-        let query = Query::of_json(&self.0, &SELECTING)?;
+        let query = Query::of_json(&self.given, &SELECTING)?;
         let filter = match (query.filter()?, query.topic("topic")?) {
             (Some(filter), None) => filter,
             (None, Some(topic)) => TopicFilter::parse(topic.as_str())?,
             _ => return Err(Failure::parameter("filter", "give either filter or topic.")),
         };
-        let steps = match (query.number_up_to("step_s", u32::MAX as usize)?, query.get("path")) {
+        let steps = match (query.seconds::<u32>("step_s")?, query.get("path")) {
             (None, None) => None,
             (None, Some(_)) => return Err(Failure::parameter("path", "can only be used with step_s.")),
+            (Some(0), _) => return Err(Failure::parameter("step_s", "write 1 or more.")),
             (Some(step_s), path) => Some((
-                step_s as u64 * 1_000_000,
+                u64::from(step_s) * 1_000_000,
                 Path::parse(path.unwrap_or("$")).map_err(|error| Failure::parameter("path", error))?,
             )),
         };
-        let step_offset_us = match (query.get("step_offset_s").map(str::parse::<i32>), &steps) {
+        let offset_s = query.parsed("step_offset_s", |text| parse_offset_s(text.trim_start()))?;
+        let step_offset_us = match (offset_s, &steps) {
             (None, _) => 0,
-            (Some(Ok(offset_s)), Some((length_us, _))) => {
+            (Some(offset_s), Some((length_us, _))) => {
                 (i64::from(offset_s) * 1_000_000).rem_euclid(*length_us as i64) as u64
             }
-            (Some(Ok(_)), None) => return Err(Failure::parameter("step_offset_s", "can only be used with step_s.")),
-            (Some(Err(_)), _) => {
-                return Err(Failure::parameter(
-                    "step_offset_s",
-                    "write whole seconds, such as -7200.",
-                ));
-            }
+            (Some(_), None) => return Err(Failure::parameter("step_offset_s", "can only be used with step_s.")),
         };
-        let times = query.time("from")?.unwrap_or(0)..query.time("to")?.unwrap_or(u64::MAX);
+        let time = |name| query.time(name, self.now_us);
+        let times = time("from")?.unwrap_or(0)..time("to")?.unwrap_or(u64::MAX);
         if times.start > times.end {
             return Err(Failure::parameter(
                 "from",
@@ -144,7 +153,8 @@ impl Parameters {
     /// The cursor of the page that begins at this place.
     pub(super) fn cursor(&self, until: u64, first_horizon: u64, (topic, stamp): &PageStart) -> String {
         let cursor = Cursor {
-            parameters: self.0.clone(),
+            parameters: self.given.clone(),
+            now_us: self.now_us,
             until,
             first_horizon,
             topic: topic.to_string(),

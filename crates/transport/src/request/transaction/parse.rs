@@ -43,7 +43,7 @@ pub(super) fn transaction(requester: &Requester, body: &[u8]) -> Result<(Transac
     }
     let mut tests = Vec::new();
     for (index, condition) in request.conditions.into_iter().enumerate() {
-        tests.extend(tests_of(condition).map_err(|failure| failure.at("if", index))?);
+        tests.extend(tests_of(condition, requester.service.now_us()).map_err(|failure| failure.at("if", index))?);
     }
     let mut layout = Layout::new(&request.then, &request.otherwise);
     let partial = [&request.then, &request.otherwise].map(|operations| {
@@ -63,7 +63,7 @@ pub(super) fn transaction(requester: &Requester, body: &[u8]) -> Result<(Transac
     }
 }
 
-fn tests_of(condition: api::Condition) -> Result<Vec<Test>, Failure> {
+fn tests_of(condition: api::Condition, now_us: u64) -> Result<Vec<Test>, Failure> {
     let topic = TopicName::parse(&condition.topic)?;
     let presence = |is_present| {
         if is_present {
@@ -80,10 +80,16 @@ fn tests_of(condition: api::Condition) -> Result<Vec<Test>, Failure> {
             "timestamp_before",
             condition.timestamp_before.as_deref(),
             Author::Client,
+            now_us,
         )?
         .map(Expectation::TimestampBefore),
-        time_us("timestamp_after", condition.timestamp_after.as_deref(), Author::Client)?
-            .map(Expectation::TimestampAfter),
+        time_us(
+            "timestamp_after",
+            condition.timestamp_after.as_deref(),
+            Author::Client,
+            now_us,
+        )?
+        .map(Expectation::TimestampAfter),
         condition.equals.map(equality).transpose()?,
     ];
     if expectations.iter().all(Option::is_none) {

@@ -1,0 +1,167 @@
+//! A result is exact, or the command prints what it has and exits with 1.
+
+use banyan_testing::cluster::Cluster;
+use serde_json::{Value, json};
+
+use super::support::{assert_contains, records, run};
+
+/// A cluster with `count` objects `d/+`, whose `state.n` counts from 0.
+fn devices(count: usize) -> Cluster {
+    let cluster = Cluster::start(1, &[]);
+    let line = |n| json!({ "topic": format!("d/{n}/state"), "json": { "n": n } }).to_string();
+    run(&cluster, "import", &Vec::from_iter((0..count).map(line)).join("\n"), 0);
+    cluster
+}
+
+fn json_of(cluster: &Cluster, line: &str, code: i32) -> Value {
+    serde_json::from_str(&run(cluster, &format!("-o json {line}"), "", code).stdout).unwrap()
+}
+
+#[test]
+fn an_ordered_patch_changes_all_matches_unless_it_has_a_limit() {
+    let cluster = devices(1_500);
+    let patched = |options: &str| {
+        let line = format!(r#"query d/+ --order-by $.state.n {options} --patch config {{"a":1}} --yes"#);
+        json_of(&cluster, &line, 0)["patched"].take()
+    };
+    assert_eq!(patched("--reverse --limit 1"), 1);
+    run(&cluster, "get d/1499/config", "", 0);
+    let after = json_of(&cluster, "query d/+ --order-by $.state.n --limit 100", 0)["after"].take();
+    assert_eq!(patched(&format!("--after {}", after.as_str().unwrap())), 1_400);
+    assert_eq!(patched("--reverse"), 1_500);
+    assert_eq!(run(&cluster, "list d/+/config --count", "", 0).stdout, "1500\n");
+}
+
+#[test]
+fn an_ordered_query_prints_more_than_one_page() {
+    let cluster = devices(10_050);
+    for (options, count) in [("", 10_050), ("--limit 10001", 10_001)] {
+        let result = json_of(&cluster, &format!("query d/+ --order-by $.state.n {options}"), 0);
+        let numbers = result["items"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|item| &item["json"]["state"]["n"]);
+        assert!(numbers.map(|n| n.as_u64().unwrap()).eq(0..count), "{options}");
+    }
+}
+
+#[test]
+fn a_query_fails_if_it_cannot_judge_an_object() {
+    let cluster = devices(3);
+    let query = "query d/+ --where $.state.n>0";
+    assert_eq!(run(&cluster, &format!("{query} --count"), "", 0).stdout, "2\n");
+    for state in [json!({ "n": 7, "log": "x".repeat(1_100_000) }), json!({ "n": "7" })] {
+        run(&cluster, "put d/odd/state", &state.to_string(), 0);
+        let counted = run(&cluster, &format!("{query} --count"), "", 1);
+        assert_eq!(counted.stdout, "2\n");
+        assert_contains(&counted.stderr, "d/odd");
+        assert_eq!(json_of(&cluster, query, 1)["items"][1]["topic"], "d/2");
+        let patch = format!(r#"{query} --patch config {{"a":1}} --yes"#);
+        assert_eq!(json_of(&cluster, &patch, 1)["patched"], 2);
+    }
+}
+
+#[test]
+fn a_read_of_the_past_fails_if_topics_have_no_history() {
+    let (cluster, folder) = (Cluster::start(1, &[]), tempfile::tempdir().unwrap());
+    run(&cluster, "history set kept d/kept/# --keep-bytes 1M", "", 0);
+    run(&cluster, "put d/other/a 1", "", 0);
+    let revision = json_of(&cluster, "put d/kept/a 2", 0)["revision"].take();
+    for line in [
+        "export",
+        "export --format csv",
+        "export --format tree",
+        "list",
+        "children d",
+        "query d/+",
+    ] {
+        let ran = run(&cluster, &format!("{line} --as-of {revision}"), "", 1);
+        assert_contains(&ran.stdout, "kept");
+        assert_contains(&ran.stderr, "without a history");
+    }
+    let file = folder.path().join("export");
+    run(
+        &cluster,
+        &format!("export {} --as-of {revision}", file.display()),
+        "",
+        1,
+    );
+    assert_contains(&std::fs::read_to_string(file).unwrap(), r#""partial":true"#);
+    run(&cluster, &format!("export --filter d/kept/# --as-of {revision}"), "", 0);
+
+    assert_contains(&run(&cluster, "history show d/#", "", 1).stdout, "d/kept/a");
+    assert_contains(
+        &run(&cluster, "history show d/kept/a --from -1d --csv", "", 1).stdout,
+        "d/kept/a",
+    );
+    run(&cluster, "put d/kept/a 3", "", 0);
+    run(&cluster, &format!("history revert d/# --to {revision} --yes"), "", 1);
+    assert_eq!(run(&cluster, "get d/kept/a", "", 0).stdout, "2");
+}
+
+#[test]
+fn a_list_of_clients_fails_if_a_node_is_silent() {
+    let cluster = Cluster::start(3, &[]);
+    let follower = (cluster.wait_for_leader() + 1) % 3;
+    cluster.kill(follower);
+    for line in ["session ends", "-o json session ends", "security refusals"] {
+        let silence = format!("node {} has not answered", cluster.id(follower));
+        assert_contains(&run(&cluster, line, "", 1).stderr, &silence);
+    }
+}
+
+#[test]
+fn an_import_fails_if_it_skips_a_changed_row() {
+    let cluster = Cluster::start(1, &[]);
+    let (import, table) = ("import --topic d/{id}", "id,limit,name\n1,5,a\n2,6,b\n1,7,a\n");
+    run(&cluster, import, table, 0);
+    // Neither the earlier row of a topic nor the order of columns is a change.
+    run(&cluster, import, table, 0);
+    run(&cluster, import, "id,name,limit\n2,b,6\n", 0);
+
+    let corrected = "id,limit,name\n1,7,a\n2,60,b\n3,1,c\n";
+    let ran = run(&cluster, import, corrected, 1);
+    assert_contains(&ran.stdout, "1 imported");
+    assert_contains(&ran.stderr, "1 changed row without a timestamp, such as row 3 (d/2)");
+    run(&cluster, &format!("{import} --if-absent"), corrected, 0);
+    run(&cluster, &format!("{import} --overwrite"), corrected, 0);
+    run(&cluster, import, corrected, 0);
+
+    let large = json!("x".repeat(3_500_000));
+    for (topic, first, second) in [
+        ("version", json!({ "payload": "1.1" }), json!({ "payload": "1.10" })),
+        (
+            "code",
+            json!({ "payload": "1" }),
+            json!({ "payload": "1", "expires_at": 4_000_000_000_u64 }),
+        ),
+        ("large", json!({ "payload": large }), json!({ "json": large })),
+    ] {
+        for (mut line, code) in [(first.clone(), 0), (first, 0), (second, 1)] {
+            line["topic"] = topic.into();
+            run(&cluster, "import", &line.to_string(), code);
+        }
+    }
+}
+
+#[test]
+fn a_value_that_never_expires_stays_so_after_an_import_and_a_patch() {
+    let (source, target) = (Cluster::start(1, &[]), Cluster::start(1, &[]));
+    run(&source, "put n/lasting {}", "", 0);
+    run(&source, "put n/passing {} --expiry 9000", "", 0);
+    run(&target, "defaults set n --expiry 600", "", 0);
+    run(&target, "import", &run(&source, "export", "", 0).stdout, 0);
+    run(
+        &target,
+        "import",
+        r#"{"topic":"n/typed","payload":"1","expires_at":null}"#,
+        0,
+    );
+    run(&target, r#"patch n/lasting {"a":1}"#, "", 0);
+    run(&target, r#"query n --patch lasting {"b":1} --yes"#, "", 0);
+    let lasts = records(&target, 0)
+        .into_iter()
+        .map(|record| record["expires_at"].is_null());
+    assert_eq!(Vec::from_iter(lasts), [true, false, false]);
+}
