@@ -10,6 +10,7 @@ use banyan_runtime::files::text::MARK;
 
 use crate::complain;
 use crate::error::CliError;
+use crate::output::printable;
 
 /// Asks for a password without showing it. Without a terminal, the next line of standard input is the password.
 pub(crate) fn password(question: &str) -> Result<String, CliError> {
@@ -62,6 +63,12 @@ pub(crate) fn new_password(question: &str) -> Result<String, CliError> {
         complain(&format_args!("warning: {surprise}"));
     }
     Ok(first)
+}
+
+/// Asks before a command discards data in bulk. `loss` is a sentence that names the data.
+pub(crate) fn before_loss(loss: &str) -> Result<(), CliError> {
+    complain(&printable(loss));
+    to_confirm("Type yes to continue:", "yes")
 }
 
 /// Asks `question` and returns only if the answer is `expected`.

@@ -172,7 +172,7 @@ await step('a user with the client identifier admin', async () => {
 })
 
 await step('a backup, a deleted subtree and an erased history', async () => {
-  await shell(`banyanctl snapshot save backup; banyanctl delete --filter 'plant/#'; banyanctl history delete plant --yes`)
+  await shell(`banyanctl snapshot save backup; banyanctl delete --filter 'plant/#' --yes; banyanctl history delete plant --yes`)
   const log = readFileSync(`${directory}/${operated.name}.log`, 'utf8')
   for (const change of ['backup of', 'delete of plant/#: 1 deleted', 'history plant deleted'])
     assert.match(log, new RegExp(`audit.* by="admin" token=.* address=127.0.0.1 .*change="${change}`))

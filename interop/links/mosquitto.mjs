@@ -72,7 +72,7 @@ async function throughFaults(version) {
 
   await mosquitto.lose()
   await eventually(async () => assert.match((await other.get(`sources/${root}`)).gap.reason, /lost the session/))
-  for (const kind of ['sink', 'source']) await other.ctl(`${kind} delete ${root}${kind === 'sink' ? ' --yes' : ''}`)
+  for (const kind of ['sink', 'source']) await other.ctl(`${kind} delete ${root} --yes`)
   await Promise.all([...devices, here.client, there.client].map((client) => client.endAsync(true)))
   await mosquitto.stop()
   const repeated = carried().map((count) => count - MESSAGES)

@@ -1,7 +1,5 @@
 //! `banyanctl delete`: deletes one topic, or all topics that match a filter.
 
-use std::io::IsTerminal;
-
 use banyan_api::write::{DeleteAnswer, DeleteFilterAnswer};
 use banyan_core::limits::DELETE_FILTER_TOPICS_MAX;
 use clap::Args;
@@ -9,9 +7,9 @@ use ureq::http::Method;
 
 use super::plural::plural;
 use crate::client::{Call, Client};
-use crate::complain;
 use crate::error::CliError;
 use crate::output::Output;
+use crate::{ask, complain, times};
 
 /// Arguments of `delete`.
 #[derive(Debug, Args)]
@@ -22,8 +20,8 @@ pub(crate) struct Delete {
     /// Delete only if the topic is at this revision
     #[arg(long, value_name = "REVISION", conflicts_with = "filter")]
     if_revision: Option<u64>,
-    /// Timestamp of the deletion, in Unix time; a deletion older than the stored value changes nothing
-    #[arg(long, value_name = "TIME", conflicts_with = "filter")]
+    /// Timestamp of the deletion, such as 1490347944.893, 2026-12-01T08:00Z or -10m; a deletion older than the stored value changes nothing
+    #[arg(long, value_name = "TIME", value_parser = times::time, allow_hyphen_values = true, conflicts_with = "filter")]
     timestamp: Option<String>,
     /// Delete the topics that match this topic filter; many or large ones take several revisions
     #[arg(long)]
@@ -37,7 +35,7 @@ pub(crate) struct Delete {
     /// With --filter: only count the matching topics
     #[arg(long, requires = "filter", conflicts_with = "topic")]
     dry_run: bool,
-    /// With --filter: do not warn of the number of topics at a terminal
+    /// With --filter: do not ask
     #[arg(long, requires = "filter", conflicts_with = "topic")]
     yes: bool,
 }
@@ -51,9 +49,12 @@ impl Delete {
         if self.dry_run {
             return print_many(&self.count(client)?, true, output);
         }
-        // It never asks: scripts run at terminals too.
-        if !self.yes && !output.is_json() && std::io::stdin().is_terminal() && std::io::stdout().is_terminal() {
-            self.warn_of_count(client)?;
+        if !self.yes {
+            let matching = self.count(client)?;
+            if matching.deleted == 0 {
+                return print_many(&matching, false, output);
+            }
+            self.confirm(&matching)?;
         }
         print_many(&self.delete_many(client)?, false, output)
     }
@@ -62,18 +63,10 @@ impl Delete {
         client.fetch(&self.call(Some(self.limit_after(0)), true))
     }
 
-    fn warn_of_count(&self, client: &Client) -> Result<(), CliError> {
-        let DeleteFilterAnswer { deleted, more, .. } = self.count(client)?;
-        if deleted == 0 {
-            return Ok(());
-        }
-        let has_uncounted = more && self.limit.is_none_or(|limit| u64::from(limit) > deleted);
+    fn confirm(&self, matching: &DeleteFilterAnswer) -> Result<(), CliError> {
+        let has_uncounted = matching.more && self.limit.is_none_or(|limit| u64::from(limit) > matching.deleted);
         let over = if has_uncounted { "more than " } else { "" };
-        complain(&format_args!(
-            "warning: this deletes {over}{}",
-            plural(deleted, "topic")
-        ));
-        Ok(())
+        ask::before_loss(&format!("this deletes {over}{}", plural(matching.deleted, "topic")))
     }
 
     /// Repeats the request until the limit or the last topic. The answer has the sum, and the revision of the last part.

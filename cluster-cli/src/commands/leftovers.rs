@@ -6,9 +6,9 @@ use clap::Args;
 use ureq::http::Method;
 
 use crate::client::{Call, Client};
-use crate::complain;
 use crate::error::CliError;
 use crate::output::{Output, counted, printable};
+use crate::{ask, complain};
 
 /// Arguments of `keep clean`.
 #[derive(Debug, Args)]
@@ -30,10 +30,38 @@ pub(crate) struct Clean {
     /// Only list the topics
     #[arg(long)]
     dry_run: bool,
+    /// Do not ask
+    #[arg(long, conflicts_with = "dry_run")]
+    yes: bool,
 }
 
 impl Clean {
     pub(super) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
+        if !self.yes && !self.dry_run {
+            let count = self.send(true, client, |_| Ok(()))?;
+            if count > 0 {
+                ask::before_loss(&format!("this deletes {}", counted(count, "value")))?;
+            }
+        }
+        let count = self.send(self.dry_run, client, |part| match output.is_json() {
+            true => output.json(part),
+            false if self.dry_run => part.topics.iter().try_for_each(|topic| output.line(&printable(topic))),
+            false => Ok(()),
+        })?;
+        if output.is_json() {
+            return Ok(());
+        }
+        let what = if self.dry_run { "would be deleted" } else { "deleted" };
+        output.line(&format!("{} {what}", counted(count, "value")))
+    }
+
+    /// Sends the request for each part, passes the answers to `show`, and returns the number of values.
+    fn send(
+        &self,
+        dry_run: bool,
+        client: &Client,
+        mut show: impl FnMut(&Cleaned) -> Result<(), CliError>,
+    ) -> Result<u64, CliError> {
         let text = |text: &String| match self.encoded {
             true => banyan_api::url::decode(text),
             false => text.clone(),
@@ -44,7 +72,7 @@ impl Clean {
             to: self.to.as_ref().map(text),
             unmarked_through: self.unmarked_through,
             after: None,
-            dry_run: self.dry_run,
+            dry_run,
         };
         let mut count = 0;
         loop {
@@ -52,28 +80,17 @@ impl Clean {
             (call.method, call.body) = (Method::POST, serde_json::to_vec(&request)?);
             call.headers.push(("Content-Type", Some("application/json".to_owned())));
             let part: Cleaned = client.fetch(&call)?;
-            count += if self.dry_run {
+            count += if dry_run {
                 part.topics.len() as u64
             } else {
                 part.deleted
             };
-            if output.is_json() {
-                output.json(&part)?;
-            } else if self.dry_run {
-                part.topics
-                    .iter()
-                    .try_for_each(|topic| output.line(&printable(topic)))?;
-            }
+            show(&part)?;
             request.after = part.next;
             if request.after.is_none() {
-                break;
+                return Ok(count);
             }
         }
-        if output.is_json() {
-            return Ok(());
-        }
-        let what = if self.dry_run { "would be deleted" } else { "deleted" };
-        output.line(&format!("{} {what}", counted(count, "value")))
     }
 }
 

@@ -11,6 +11,7 @@ use clap::{Args, Subcommand};
 use ureq::http::Method;
 
 use super::link::{self, LinkOptions};
+use crate::ask;
 use crate::client::{Call, Client};
 use crate::error::CliError;
 use crate::output::{Output, count_text, duration, or_dash, printable, shorten};
@@ -29,7 +30,13 @@ pub(crate) enum Commands {
     /// Continue a source that is paused or waits after an error, and clear the alarm of its gap
     Run(Named),
     /// Delete a source, and end its session with the messages that wait in it
-    Delete(Named),
+    Delete {
+        /// The name of the source
+        name: String,
+        /// Do not ask
+        #[arg(long)]
+        yes: bool,
+    },
 }
 
 /// The argument of most subcommands.
@@ -87,7 +94,13 @@ impl Commands {
             Self::Set(set) => (set.send(client)?, "set; `banyanctl source list` shows its progress"),
             Self::Pause(Named { name }) => (call(Method::POST, name, "/pause")?, "paused"),
             Self::Run(Named { name }) => (call(Method::POST, name, "/run")?, "started"),
-            Self::Delete(Named { name }) => (call(Method::DELETE, name, "")?, "removed"),
+            Self::Delete { name, yes } => {
+                if !yes {
+                    call(Method::GET, name, "")?;
+                    ask::before_loss("this discards the messages that wait for the source at its broker")?;
+                }
+                (call(Method::DELETE, name, "")?, "removed")
+            }
         };
         crate::warnings::print(source.warnings.iter().chain(&source.progress.error));
         match output.is_json() {

@@ -35,18 +35,22 @@ pub(super) fn loss(step: &Step<'_>) -> Option<&'static str> {
             }
         };
     };
-    let bound = |settings: &Value, key: &str| settings[key].as_u64().unwrap_or(u64::MAX);
-    let keeps_less =
-        |keys: &[&str]| lacks_skipped(before, after) || keys.iter().any(|key| bound(after, key) < bound(before, key));
     let differs = |pointer| before.pointer(pointer) != after.pointer(pointer);
     match step.id.kind {
-        Kind::Histories if keeps_less(&["keep_s", "keep_changes", "keep_bytes"]) => Some("erases earlier values"),
-        Kind::Databases if keeps_less(&["keep_deletions"]) => Some("erases revisions or deletions"),
+        Kind::Histories if keeps_less(before, after) => Some("erases earlier values"),
+        Kind::Databases if keeps_less(before, after) => Some("erases revisions or deletions"),
         Kind::Sources if differs("/from") || differs("/mqtt/client_id") => {
             Some("leaves the messages of its former session")
         }
         _ => None,
     }
+}
+
+/// Whether the settings `after` of a history or a database skip more topics, or have a lower bound.
+pub(in crate::commands) fn keeps_less(before: &Value, after: &Value) -> bool {
+    let bound = |settings: &Value, key: &str| settings[key].as_u64().unwrap_or(u64::MAX);
+    let bounds = ["keep_s", "keep_changes", "keep_bytes", "keep_deletions"];
+    lacks_skipped(before, after) || bounds.iter().any(|key| bound(after, key) < bound(before, key))
 }
 
 /// How `step` undoes what an operator or a restore has done in an emergency. A file that omits a key is enough for that.

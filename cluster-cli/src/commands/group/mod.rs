@@ -39,7 +39,13 @@ pub(crate) enum Commands {
         yes: bool,
     },
     /// Delete the policy of a group; a group with workers keeps its messages
-    Delete(Scope),
+    Delete {
+        #[command(flatten)]
+        scope: Scope,
+        /// Do not ask if a group without workers loses its messages
+        #[arg(long, short)]
+        yes: bool,
+    },
     /// Make a dead letter of the oldest unacknowledged message; a worker that has it is disconnected
     Skip {
         #[command(flatten)]
@@ -82,7 +88,12 @@ impl Commands {
             Self::List { tenant } => print::list(&fetch_all(client, tenant.as_ref())?, output),
             Self::Show(named) => print::named(&named.fetch(client)?, output),
             Self::Set { scope, changes, yes } => scope.change(client, Some((changes, *yes)), output),
-            Self::Delete(scope) => scope.change(client, None, output),
+            Self::Delete { scope, yes } => {
+                if !yes {
+                    scope.confirm_deletion(client)?;
+                }
+                scope.change(client, None, output)
+            }
             Self::Retry(named) => counts::retry(client, &named.call(&named.path("/retry")), output),
             Self::Skip { named, cursor, yes } => {
                 let cursor = cursor
@@ -130,6 +141,24 @@ impl Scope {
         call
     }
 
+    /// Asks if groups without members have messages, which only the policy keeps.
+    fn confirm_deletion(&self, client: &Client) -> Result<(), CliError> {
+        let groups = match self.named.fetch(client) {
+            Err(CliError::NotFound(_)) => return Ok(()),
+            named => named?.items,
+        };
+        let ending = groups
+            .iter()
+            .filter(|group| group.member_count == 0 && group.policy_filter == self.filter);
+        match ending.map(|group| group.waiting_messages).sum() {
+            0 => Ok(()),
+            count => ask::before_loss(&format!(
+                "this discards {}",
+                crate::output::counted(count, "waiting message")
+            )),
+        }
+    }
+
     /// Applies the changes, which may be confirmed. Without them, deletes the policy.
     fn change(
         &self,
@@ -166,7 +195,7 @@ impl Scope {
         Ok(())
     }
 
-    /// Warns of the others whom `policy` concerns. It never asks: scripts run at terminals too. Returns it as shared if that is confirmed.
+    /// Warns of the others whom `policy` concerns. Returns it as shared if that is confirmed.
     fn confirmed(&self, client: &Client, policy: GroupPolicy, is_confirmed: bool) -> Result<GroupPolicy, CliError> {
         let path = self.named.path("/policy");
         let mut call = self.call(&path);

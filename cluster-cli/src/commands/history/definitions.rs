@@ -4,9 +4,11 @@ use banyan_api::past::{HistoryList, HistorySettings, HistoryStatus, KEEP_BYTES_D
 use banyan_api::timestamp::format_utc;
 use banyan_api::url::encode;
 use clap::Args;
+use serde_json::json;
 
 use crate::client::{Call, Client};
 use crate::commands::change_setting;
+use crate::commands::definitions::risks::keeps_less;
 use crate::error::CliError;
 use crate::output::{Output, bytes_text, count_text, duration, or_dash, parse_bytes};
 use crate::{ask, times};
@@ -15,7 +17,7 @@ use crate::{ask, times};
 #[derive(Debug, Args)]
 pub(crate) struct Bounds {
     /// Keep a replaced value for this time, such as 36h, or `unlimited` [at first: 7d]
-    #[arg(long, value_name = "TIME", value_parser = |text: &str| Limit::parse(text, times::seconds))]
+    #[arg(long, value_name = "TIME", value_parser = |text: &str| Limit::parse(text, times::seconds::<u64>))]
     keep: Option<Limit>,
     /// Keep at most this many changes [at first: unlimited]
     #[arg(long, value_name = "COUNT")]
@@ -30,6 +32,9 @@ pub(crate) struct Bounds {
     /// Accept a size above half of the free disk space
     #[arg(long)]
     force: bool,
+    /// Do not ask before a new --skip or a lower bound erases earlier values
+    #[arg(long)]
+    yes: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -82,10 +87,16 @@ impl Bounds {
                 settings.filter
             )));
         }
+        let changed = self.over(settings.clone());
+        if !self.yes && keeps_less(&json!(settings), &json!(changed)) {
+            ask::before_loss(&format!(
+                "the history {name} will keep less, and erases the other earlier values for good"
+            ))?;
+        }
         change_setting(
             client,
             self.call(&path, "If-Match", &format!("\"{revision}\"")),
-            Some(&self.over(settings)),
+            Some(&changed),
             output,
         )
     }

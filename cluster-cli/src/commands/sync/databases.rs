@@ -1,16 +1,19 @@
 //! `banyanctl sync set`, `delete` and `list`.
 
+use banyan_api::duration::parse_seconds;
 use banyan_api::sync::{Database, DatabaseList, DatabaseSettings};
 use banyan_api::url::encode;
 use banyan_core::topic::TopicName;
 use clap::Args;
+use serde_json::json;
 use ureq::http::Method;
 
 use super::{path, report, send};
+use crate::ask;
 use crate::client::{Call, Client};
+use crate::commands::definitions::risks::keeps_less;
 use crate::error::CliError;
 use crate::output::{Output, bytes_text, count_text, duration, or_dash};
-use crate::times;
 
 /// Arguments of `sync set`.
 #[derive(Debug, Args)]
@@ -21,14 +24,17 @@ pub(crate) struct Set {
     #[arg(long, value_name = "FILTER")]
     skip: Option<Vec<String>>,
     /// Time between the revisions of a topic that never rests, after its first 250; 0: no limit; at first 2m
-    #[arg(long, value_name = "TIME", value_parser = seconds)]
+    #[arg(long, value_name = "TIME", value_parser = parse_seconds::<u32>)]
     pace: Option<u32>,
     /// How long deletions are stored for clients that are offline; at first 365d
-    #[arg(long, value_name = "TIME", value_parser = seconds)]
+    #[arg(long, value_name = "TIME", value_parser = parse_seconds::<u32>)]
     keep_deletions: Option<u32>,
     /// Let all users have the same `_local` documents, except for checkpoints; at first false
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     shared_local: Option<bool>,
+    /// Do not ask before a new --skip or a shorter --keep-deletions erases data
+    #[arg(long)]
+    yes: bool,
 }
 
 impl Set {
@@ -44,6 +50,19 @@ impl Set {
             .iter_mut()
             .for_each(|skip| skip.retain(|filter| !filter.is_empty()));
         let name = self.name.as_str();
+        if !self.yes
+            && let Some(former) = find(name, client)?
+        {
+            let changed = json!({
+                "skip": settings.skip,
+                "keep_deletions": settings.keep_deletions.unwrap_or(former.keep_deletions),
+            });
+            if keeps_less(&json!(former), &changed) {
+                ask::before_loss(&format!(
+                    "the database {name} will keep less, and erases the other revisions, attachments or deletions for good"
+                ))?;
+            }
+        }
         let database: Database = send(client, Method::PUT, &path("databases", name), &settings)?;
         crate::warnings::print(&database.warnings);
         report(
@@ -54,7 +73,17 @@ impl Set {
     }
 }
 
-pub(super) fn remove(name: &str, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
+fn find(name: &str, client: &Client) -> Result<Option<Database>, CliError> {
+    let list: DatabaseList = client.fetch(&Call::get("/v1/sync/databases"))?;
+    Ok(list.items.into_iter().find(|database| database.name == name))
+}
+
+pub(super) fn remove(name: &str, yes: bool, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
+    if !yes && find(name, client)?.is_some() {
+        ask::before_loss(&format!(
+            "this erases the revisions, conflicts and attachments of {name} for good"
+        ))?;
+    }
     let database: Database = send(client, Method::DELETE, &path("databases", name), &())?;
     report(&database, &format!("database {name} dropped; its topics stay"), output)
 }
@@ -87,13 +116,4 @@ pub(super) fn list(client: &Client, output: &mut Output<'_>) -> Result<(), CliEr
         "LOCAL",
     ];
     output.table(header, list.items.into_iter().map(row).collect())
-}
-
-fn seconds(text: &str) -> Result<u32, String> {
-    let seconds = if matches!(text, "0" | "0s") {
-        0
-    } else {
-        times::seconds(text)?
-    };
-    u32::try_from(seconds).map_err(|_| "write at most 49710d".to_owned())
 }

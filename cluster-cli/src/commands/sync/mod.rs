@@ -25,6 +25,9 @@ pub(crate) enum Commands {
     Delete {
         /// Its name
         name: String,
+        /// Do not ask
+        #[arg(long)]
+        yes: bool,
     },
     /// List the databases
     List,
@@ -46,7 +49,7 @@ impl Commands {
     pub(super) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
         match self {
             Self::Set(set) => set.run(client, output),
-            Self::Delete { name } => databases::remove(name, client, output),
+            Self::Delete { name, yes } => databases::remove(name, *yes, client, output),
             Self::List => databases::list(client, output),
             Self::Job(job) => job.run(client, output),
             Self::Invite(invite) => invite.run(client, output),

@@ -92,7 +92,7 @@ fn mixed_versions_agree_until_feature_level_rises() {
         "history set all # --keep-bytes 1M",
         "put earlier/1/old old-value",
         "put earlier/2/b other",
-        "delete --filter earlier/+/b",
+        "delete --filter earlier/+/b --yes",
     ] {
         banyanctl::ok(&cluster, &[0], line);
     }
@@ -107,7 +107,7 @@ fn mixed_versions_agree_until_feature_level_rises() {
     contents::check(&cluster);
     cluster.wait_until_equal();
 
-    assert!(banyanctl::ok(&cluster, &[OLD], "delete --filter +/+/old").starts_with("1 topic deleted"));
+    assert!(banyanctl::ok(&cluster, &[OLD], "delete --filter +/+/old --yes").starts_with("1 topic deleted"));
     assert!(banyanctl::ok(&cluster, &[0], "history show earlier/1/old").contains("old-value"));
     cluster.wait_until_equal();
 

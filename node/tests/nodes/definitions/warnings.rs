@@ -40,7 +40,7 @@ fn each_kind_refuses_a_filter_or_topic_that_cannot_work() {
         ("defaults set %{tenant} --expiry 60", "placeholders are not filled here"),
         ("group set g --dead-letters dead/%u", "placeholders are not filled here"),
         ("group set * --max-deliveries 3", "the name of a group has no wildcards"),
-        ("sync set d --skip d/*/state", "Write `d/+/state`."),
+        ("sync set d --skip d/*/state --yes", "Write `d/+/state`."),
         (
             "sync job set j --database d --remote http://127.0.0.1:1/d --filter notes/*",
             "Write `notes/#`.",
@@ -87,7 +87,7 @@ fn each_command_prints_the_warnings_about_its_definition() {
         ("quota set acme/? --topics 5", "without wildcards"),
         ("defaults set %1 --expiry 60", "placeholders are not filled here"),
         ("group set g --dead-letters dead/%t", "placeholders are not filled here"),
-        ("sync set d --skip d/?/state", "Write `d/+/state`."),
+        ("sync set d --skip d/?/state --yes", "Write `d/+/state`."),
         (
             "sync job set j --database d --remote http://127.0.0.1:1/d --filter notes/",
             "Write `notes/#`.",

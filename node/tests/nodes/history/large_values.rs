@@ -61,7 +61,7 @@ fn a_delete_by_filter_takes_several_requests_and_keeps_what_has_changed() {
     let mut delete = |limit: &str| {
         let answer = run(
             &cluster,
-            &format!("delete --filter plant/+ --unchanged-since {since} {limit}"),
+            &format!("delete --filter plant/+ --unchanged-since {since} {limit} --yes"),
         );
         client.write("plant/00", "again");
         json!([answer["deleted"], answer["kept"], answer["more"]])

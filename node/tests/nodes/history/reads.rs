@@ -117,7 +117,7 @@ fn each_read_as_of_a_revision_equals_the_read_at_that_revision() {
         get(&cluster, 0, "/v1/topics"),
     );
     for line in [
-        "delete --filter plant/+/+",
+        "delete --filter plant/+/+ --yes",
         "put plant/a 4",
         "put plant/b/new 5",
         "put office 6",
@@ -149,9 +149,9 @@ fn each_read_as_of_a_revision_equals_the_read_at_that_revision() {
     assert_refused(&cluster, "list --as-of -1h", "choose a later moment");
     assert_refused(&cluster, "history set plant hall/#", "cannot be changed");
     assert_refused(&cluster, "history set other +/a --keep-bytes 1M", "skip them");
-    assert_refused(&cluster, "history set plant --skip vibration", "first level");
+    assert_refused(&cluster, "history set plant --skip vibration --yes", "first level");
     assert_refused(&cluster, "history set plant --keep-bytes 99999999G", "force");
-    run(&cluster, "history set plant --keep-changes 2");
+    run(&cluster, "history set plant --keep-changes 2 --yes");
     wait::until("the trim", TIMEOUT, || {
         (column(&run(&cluster, "history list"), "changes") == json!([2])).then_some(())
     });
@@ -196,7 +196,7 @@ fn a_stream_of_every_change_breaks_when_topics_lose_their_history() {
         .lines()
         .map_while(Result::ok);
     assert!(lines.any(|line| line.contains("plant/a")));
-    run(&cluster, "history set plant --skip plant/b");
+    run(&cluster, "history set plant --skip plant/b --yes");
     run(&cluster, "put plant/c 1");
     assert!(!lines.any(|line| line.contains("plant/c")));
     assert_eq!(get(&cluster, 0, path)["partial"], true);

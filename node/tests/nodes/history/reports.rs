@@ -4,17 +4,18 @@ use banyan_testing::cluster::Cluster;
 use banyan_testing::{banyanctl, wait};
 use serde_json::{Value, json};
 
-use super::{TIMEOUT, assert_refused, column, get, run, start, write};
+use super::{TIMEOUT, assert_refused, column, get, run, run_with_code, start, write};
 
-fn warns(cluster: &Cluster, options: &str) -> bool {
+fn fails(cluster: &Cluster, options: &str) -> bool {
     let ran = banyanctl::run(cluster, &[0], &format!("history show plant/a {options}"));
-    assert_eq!(ran.code, 0, "{ran:?}");
-    ran.stderr.contains("values may be missing")
+    let is_incomplete = ran.stderr.contains("values may be missing");
+    assert_eq!(ran.code, i32::from(is_incomplete), "{ran:?}");
+    is_incomplete
 }
 
 /// Bounds the history to `changes`, and returns its horizon once it has dropped the others.
 fn trim(cluster: &Cluster, changes: u64) -> Value {
-    run(cluster, &format!("history set plant --keep-changes {changes}"));
+    run(cluster, &format!("history set plant --keep-changes {changes} --yes"));
     wait::until("the trimming", TIMEOUT, || {
         let history = get(cluster, 0, "/v1/histories/plant");
         (history["changes"] == changes).then(|| history["horizon"].clone())

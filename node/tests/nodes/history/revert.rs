@@ -17,7 +17,7 @@ fn a_repeated_undo_completes_one_whose_node_was_killed() {
         &cluster,
         (0..count).map(|at| json!({ "topic": format!("plant/{at:04}"), "payload": at.to_string() })),
     );
-    let mistake = write(&cluster, "delete --filter plant/#");
+    let mistake = write(&cluster, "delete --filter plant/# --yes");
     import(
         &cluster,
         (0..count / 100).map(|at| json!({ "topic": format!("plant/{at:02}99"), "payload": "later" })),

@@ -116,7 +116,7 @@ fn messages_are_renamed_on_their_way_out_and_in() {
                 .contains(r#"banyan_source_received_total{source="in"} 5"#)
         );
         let client_id = once(&here, "/v1/sources/in", |_: &Source| true).client_id;
-        assert_eq!(ctl(&here, "source delete in").stderr, "");
+        assert_eq!(ctl(&here, "source delete in --yes").stderr, "");
         until("the end of the session", PATIENCE, || {
             (there.get(&format!("/v1/sessions/{client_id}")).0 == 404).then_some(())
         });

@@ -48,7 +48,7 @@ fn a_pair_shares_its_connection_and_its_will_through_changes() {
         let progress = once(&here, "/v1/sources/in", |_: &Source| true).progress;
         assert_eq!(progress.gap, None);
 
-        ok(&here, "source delete in");
+        ok(&here, "source delete in --yes");
         device.put(event("up", "2"));
         remote.expect("up", "2");
         ok(&here, "sink pause out");

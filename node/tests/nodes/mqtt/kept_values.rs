@@ -21,7 +21,7 @@ fn paste(node: &Node, ran: &Ran) -> String {
     let mut lines = ran.stderr.lines().map(str::trim_start);
     let line = lines.find(|line| line.starts_with("banyanctl keep clean"));
     let output = Command::new("/bin/sh")
-        .args(["-c", line.expect("a command")])
+        .args(["-c", &format!("{} --yes", line.expect("a command"))])
         .env("PATH", banyanctl::program().parent().unwrap())
         .env("BANYAN_ENDPOINT", endpoint(node))
         .output()
@@ -88,7 +88,7 @@ fn each_kind_of_change_names_its_leftovers() {
         ("z/# --to copy/%t/x", "keep delete k", 3),
     ] {
         ok(&node, &format!("keep set k {before}"));
-        ok(&node, "delete --filter #");
+        ok(&node, "delete --filter # --yes");
         send(&mut device, ["z/1", "z/2", "z/3"].map(|topic| reading(topic, "1")));
         device.put(state("copy/of-a-client", "1"));
         let changed = ctl(&node, after);
@@ -173,7 +173,7 @@ fn a_deleted_original_deletes_its_copy() {
         "answer",
         &[],
     ));
-    assert!(ok(&node, "delete --filter z/#").starts_with("1 topic deleted"));
+    assert!(ok(&node, "delete --filter z/# --yes").starts_with("1 topic deleted"));
     for name in ["unretained", "mqtt", "http", "step", "filter"] {
         let statuses = ["copy", "plain"].map(|root| node.topic_status(&format!("{root}/{name}")));
         assert_eq!(statuses, [404, 200], "{name}");

@@ -9,6 +9,7 @@ use banyan_api::timestamp::format_utc;
 use clap::Subcommand;
 
 use super::{fetch_all, joined, path, remove};
+use crate::ask;
 use crate::client::{Call, Client};
 use crate::error::CliError;
 use crate::output::{Output, printable};
@@ -34,6 +35,9 @@ pub(crate) enum Commands {
     Delete {
         /// Its name
         name: String,
+        /// Do not ask
+        #[arg(long)]
+        yes: bool,
     },
     /// List the issuers
     List,
@@ -66,7 +70,13 @@ impl Commands {
                 ..
             } => check::login(user, client_id.clone(), client, output),
             Self::Check { jwt, .. } => check::run(jwt.as_deref(), client, output),
-            Self::Delete { name } => remove(client, "issuers", name, output),
+            Self::Delete { name, yes } => {
+                if !yes {
+                    client.fetch::<Issuer>(&Call::get(&path("issuers", name)))?;
+                    ask::before_loss("this deletes the sessions of the issuer's users, with their waiting messages")?;
+                }
+                remove(client, "issuers", name, output)
+            }
             Self::List => {
                 let issuers = fetch_all::<Issuer>(client, "issuers", ("", None))?;
                 if output.is_json() {

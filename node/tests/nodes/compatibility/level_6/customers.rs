@@ -137,7 +137,7 @@ fn write_histories(cluster: &Cluster) {
     }
     command(cluster, "history set gauges --max-changes 16");
     await_value(cluster, path, "/changes", 16);
-    command(cluster, "history set gauges --skip depot/gauges/2");
+    command(cluster, "history set gauges --skip depot/gauges/2 --yes");
     await_member(cluster, path, "/changes", |changes| changes.as_u64() < Some(16));
 }
 

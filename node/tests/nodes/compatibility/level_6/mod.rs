@@ -142,6 +142,11 @@ fn command(cluster: &Cluster, line: &str) {
         level if level == FeatureLevel::KNOWN.number() => banyanctl::program().to_owned(),
         level => Release::of(level).ctl,
     };
+    // Before version 0.7, `history set` has no `--yes`.
+    let line = match level < Some(8) && line.starts_with("history set") {
+        true => line.trim_end_matches(" --yes"),
+        false => line,
+    };
     releases::run(&ctl, cluster, &format!("--login {} {line}", ADMIN.0), ADMIN.1);
 }
 

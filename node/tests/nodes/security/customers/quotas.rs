@@ -119,7 +119,7 @@ fn attachments_count_until_their_document_is_deleted() {
     shared.command("delete b/one");
     assert_eq!(used_bytes(&shared), 0);
     put("two", &attached(6, &[700])).ok();
-    shared.command("sync delete b");
+    shared.command("sync delete b --yes");
     assert_eq!(used_bytes(&shared) >> 10, 0);
 }
 
@@ -172,7 +172,7 @@ fn local_documents_count_but_a_full_quota_admits_checkpoints() {
 
     let admitted = (0..100).take_while(|number| put(&format!("b/_local/c{number}"), 2_000) == 201);
     assert_eq!(admitted.count(), 31, "up to twice the quota");
-    shared.command("sync delete b");
+    shared.command("sync delete b --yes");
     assert_eq!(used_bytes(&shared), 0);
 }
 
