@@ -5,6 +5,7 @@
 //! | `format` | header, trailer and rows, byte by byte |
 //! | `writer` | encodes a snapshot of the state, piece by piece |
 //! | `reader` | decodes and verifies a backup |
+//! | `data_digest` | the digest that a restore and a start do not change |
 //!
 //! A file starts with eight bytes `banyan\0S`, followed by sections:
 //!
@@ -41,6 +42,7 @@
 //! they may add kinds of rows and formats of values, and append fields to the position. Counts, the digests' sums of rows, the
 //! sections and the trailer keep their meaning.
 
+mod data_digest;
 mod format;
 pub mod offline;
 mod reader;

@@ -7,6 +7,7 @@ use banyan_core::state::{ImageError, ImageSum};
 use bytes::Bytes;
 use xxhash_rust::xxh3::Xxh3;
 
+use crate::data_digest::OwnTopics;
 use crate::format::{
     Header, MAGIC, SECTION_BYTES_MAX, SECTION_CRC_BYTES, SECTION_HEAD_BYTES, SectionKind, Trailer, section_crc,
     take_row,
@@ -75,6 +76,7 @@ pub struct BackupReader<R> {
     source: R,
     header: Header,
     sum: ImageSum,
+    own_topics: OwnTopics,
     hash: Xxh3,
     sections: u32,
     bytes: u64,
@@ -111,6 +113,7 @@ impl<R: Read> BackupReader<R> {
             source,
             header: none,
             sum: ImageSum::default(),
+            own_topics: OwnTopics::default(),
             hash: Xxh3::new(),
             sections: 0,
             bytes: 0,
@@ -144,6 +147,11 @@ impl<R: Read> BackupReader<R> {
     /// Counts and digests of the rows read so far.
     pub fn sum(&self) -> &ImageSum {
         &self.sum
+    }
+
+    /// Digest of the topics and tombstones of a completely read backup, without the topics of presence and alerts.
+    pub fn data_digest(&self) -> u128 {
+        self.own_topics.digest_of_others(&self.sum)
     }
 
     /// Whether the part read so far needs a newer program.
@@ -197,6 +205,7 @@ impl<R: Read> BackupReader<R> {
         while !body.is_empty() {
             let row = take_row(&mut body).ok_or_else(|| self.damaged("a row is malformed"))?;
             self.sum.add_any(&row.0, &row.1)?;
+            self.own_topics.add(&row.0, &row.1);
             rows.push(row);
         }
         self.refuse_newer()?;

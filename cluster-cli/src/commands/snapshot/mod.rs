@@ -83,7 +83,7 @@ struct Summary {
     bytes: u64,
     /// Digest of the state, as `status` shows it.
     digest: String,
-    /// Digest of topics and tombstones alone: unchanged by a restore.
+    /// Digest of topics and tombstones alone, without those of presence and alerts: unchanged by a restore.
     data_digest: String,
     /// The cluster of the snapshot.
     cluster_id: String,
@@ -112,7 +112,7 @@ impl Summary {
             unknown_rows: sum.unknown_count,
             bytes: reader.bytes(),
             digest: sum.digest().to_string(),
-            data_digest: sum.data_digest().to_string(),
+            data_digest: format!("{:032x}", reader.data_digest()),
             cluster_id: format!("{:016x}", header.cluster_id),
             node_id: header.node_id,
             taken_at: header.taken_at_us,

@@ -80,7 +80,7 @@ struct Restored {
     paused: Vec<Paused>,
     /// Digest of the state, read back from the new directory.
     digest: String,
-    /// Digest of topics and tombstones alone.
+    /// Digest of topics and tombstones alone, as `snapshot save` prints it.
     data_digest: String,
 }
 
@@ -137,7 +137,7 @@ impl Restore {
             accounts: restored.account_count,
             paused: Paused::all(&restored.paused),
             digest: restored.digest.to_string(),
-            data_digest: restored.sum.data_digest().to_string(),
+            data_digest: format!("{:032x}", restored.data_digest),
         };
         if output.is_json() {
             return output.json(&restored);

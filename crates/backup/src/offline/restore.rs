@@ -18,6 +18,7 @@ use super::new_dir::{Founding, NewDir};
 use super::paused::PausedJobs;
 use super::switch::Restoring;
 use super::{OfflineError, Shortage};
+use crate::data_digest::OwnTopics;
 use crate::{BackupError, BackupReader, Header};
 
 /// Called periodically with the rows and bytes of the backup read so far.
@@ -59,6 +60,8 @@ pub struct Restored {
     pub paused: PausedJobs,
     /// Digest of the new state; for a dry run, that of the rows.
     pub digest: Digest,
+    /// As [`BackupReader::data_digest`], for the restored rows.
+    pub data_digest: u128,
     /// Size of the backup, bytes.
     pub bytes: u64,
     /// For a dry run: whether the disk has less room than that.
@@ -84,6 +87,7 @@ impl Restore<'_> {
             .transpose()?;
         let mut new_dir = (!self.dry_run).then(|| NewDir::create(self.data_dir)).transpose()?;
         let (mut taken, mut paused) = (ImageSum::default(), PausedJobs::default());
+        let mut own_topics = OwnTopics::default();
         let header = reader.header().clone();
         let are_taken = self.prefix.is_none() && !self.accounts.are_dropped;
         let mut review = Review::new(self.accounts, are_taken, self.identity(&header).digest128());
@@ -91,6 +95,7 @@ impl Restore<'_> {
             // The reader has checked the rows, and they are in order.
             taken.add(&key, &value).map_err(BackupError::from)?;
             paused.add(&key);
+            own_topics.add(&key, &value);
             match &mut new_dir {
                 Some(new_dir) => new_dir.push(key, value),
                 None => Ok(()),
@@ -133,6 +138,7 @@ impl Restore<'_> {
         Ok(Restored {
             header,
             cluster_id: founding.cluster_id,
+            data_digest: own_topics.digest_of_others(&taken),
             sum: taken,
             account_count,
             paused,

@@ -9,6 +9,7 @@ mod jobs;
 mod pipes;
 mod places;
 mod readers;
+mod rehearsal;
 
 use std::fs;
 use std::io::Read;
