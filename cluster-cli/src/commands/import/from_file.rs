@@ -86,7 +86,13 @@ pub(super) fn import(
         checkpoint.remove();
     }
     let advise = |reason| format!("{reason}: export again, or accept the input with --partial");
-    writer.summary.incomplete = missing.filter(|_| !options.partial).map(advise);
+    let changed = writer.changed.failure(writer.summary.changed);
+    let failures = missing
+        .filter(|_| !options.partial)
+        .map(advise)
+        .into_iter()
+        .chain(changed);
+    writer.summary.incomplete = failures.reduce(|first, second| format!("{first}; {second}"));
     Ok(writer.summary)
 }
 

@@ -1,8 +1,10 @@
 //! Parses one line of an export or of a streamed list.
 
 use banyan_api::record::decode_base64;
+use banyan_api::timestamp::parse_json_time;
 use banyan_core::metadata::{Metadata, MetadataBuilder};
-use banyan_core::timestamp::{Author, parse_json_time_us};
+use banyan_core::timestamp::Author;
+use banyan_runtime::clock::{Clock, SystemClock};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 use serde_json::error::Category;
@@ -79,7 +81,7 @@ fn explain(error: &serde_json::Error) -> String {
     let advice = match error.classify() {
         Category::Eof => "the line is cut off; copy or export the file again",
         Category::Data => {
-            r#"write {"topic":"a/b","payload":"text"}, other JSON as "json", times as Unix time; for other rows, add --topic, and for a tree --depth"#
+            r#"write {"topic":"a/b","payload":"text"}, other JSON as "json", times as Unix time or 2026-12-01T08:00Z; for other rows, add --topic, and for a tree --depth"#
         }
         Category::Syntax | Category::Io => {
             "write one JSON object per line, and end lines with LF or CRLF; for a table, add --topic"
@@ -97,7 +99,9 @@ impl Members<'_> {
             return Err("the payload is only a preview: list the topics without `preview`".to_owned());
         }
         let time_us = |name: &str, time: Option<&RawValue>, author| {
-            let parsed = time.map(|time| parse_json_time_us(time.get(), author)).transpose();
+            let parsed = time
+                .map(|time| parse_json_time(time.get(), author, SystemClock.now_us()))
+                .transpose();
             parsed.map_err(|advice| format!("{name}: {advice}"))
         };
         let author = if self.revision.is_some() {
@@ -111,9 +115,14 @@ impl Members<'_> {
         };
         let expires_at_us = time_us("expires_at", self.expires_at, Author::Client)?;
         if expires_at_us.is_some_and(|time_us| time_us < EXPIRES_AT_MIN_US) {
-            return Err("expires_at is before 1974: write Unix time instead of a duration, or null".to_owned());
+            return Err(
+                "expires_at is before 1974: write Unix time, a distance from now such as \"+1h\", or null".to_owned(),
+            );
         }
-        let never_expires = self.never_expires == Some(true);
+        // An exported value without an expiry must not get the default of its subtree.
+        let never_expires = self
+            .never_expires
+            .unwrap_or(author == Author::Node && expires_at_us.is_none());
         if never_expires && expires_at_us.is_some() {
             return Err("give either expires_at or never_expires".to_owned());
         }

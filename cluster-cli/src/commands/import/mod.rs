@@ -10,8 +10,10 @@
 //! | `value` | a value, and the requests that write it |
 //! | `target` | id and limits of the cluster |
 //! | `writer`, `revisions` | batches, repetitions and their results |
+//! | `changed` | skipped rows that differ from the cluster's values |
 //! | `summary` | the counts, and the preview of a dry run |
 
+mod changed;
 mod from_broker;
 mod from_file;
 mod input;
@@ -53,7 +55,8 @@ use crate::pace::parse_rate;
 #[derive(Debug, Args)]
 #[command(
     after_help = "A value with a timestamp replaces only an older one; a value without is written only if its topic \
-    has none. Exit code 1 if values are rejected or the source is incomplete; all others are imported."
+    has none. Exit code 1 if values are rejected, the source is incomplete, or a changed row of a file is skipped \
+    for lack of a timestamp; all others are imported."
 )]
 pub(crate) struct Import {
     /// A file (JSON objects, CSV, TSV, a JSON tree or a snapshot; also with gzip), or a broker as mqtt://USER@HOST:PORT or mqtts://…; if it
@@ -69,7 +72,7 @@ pub(crate) struct Import {
     /// Replace newer values and deletions too; all values get the current time as their timestamp
     #[arg(long)]
     overwrite: bool,
-    /// Write only topics that have no value
+    /// Write only topics that have no value, and accept that the others differ
     #[arg(long, conflicts_with = "overwrite")]
     if_absent: bool,
     /// Write at most this many values per second

@@ -11,7 +11,7 @@ const PREVIEW_COUNT: usize = 5;
 /// Characters that it shows of each payload.
 const PREVIEW_CHARACTERS: usize = 200;
 
-/// Every value of the source is in exactly one count.
+/// Every value of the source is in exactly one count, apart from `changed`.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Summary {
     pub(super) dry_run: bool,
@@ -21,6 +21,9 @@ pub(super) struct Summary {
     pub(super) payload_bytes: u64,
     /// Not written because of a value or deletion in the cluster.
     pub(super) skipped: u64,
+    /// Skipped rows of a file that have no timestamp, and differ from the value in the cluster.
+    #[serde(default)]
+    pub(super) changed: u64,
     pub(super) expired: u64,
     /// Outside of `--filter`.
     pub(super) filtered: u64,
@@ -28,7 +31,7 @@ pub(super) struct Summary {
     #[serde(default)]
     pub(super) omitted: u64,
     pub(super) rejected: u64,
-    /// The evidence that the source lacks values, and what to do.
+    /// The evidence that the source lacks values or that changed rows were skipped, and what to do.
     pub(super) incomplete: Option<String>,
     /// The columns of a table, in a dry run.
     #[serde(skip_deserializing, skip_serializing_if = "Vec::is_empty")]

@@ -12,6 +12,7 @@ use serde::Deserialize;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Import;
+use super::changed::ChangedRows;
 use super::revisions::Revisions;
 use super::source::ItemLocation;
 use super::summary::Summary;
@@ -40,6 +41,8 @@ struct Pending {
     place: Option<ItemLocation>,
     value: Value,
     condition: Condition,
+    /// Whether the import fails if this value is skipped although it differs.
+    is_required: bool,
 }
 
 /// The result of one write.
@@ -56,6 +59,7 @@ pub(super) struct Writer<'a> {
     pub(super) target: Target<'a>,
     pub(super) summary: Summary,
     pub(super) written: Revisions,
+    pub(super) changed: ChangedRows,
     /// Hashes of the first topics; `None` after the warning about a repeated one.
     seen: Option<BTreeSet<u64>>,
     options: &'a Import,
@@ -75,6 +79,7 @@ impl<'a> Writer<'a> {
                 ..Summary::default()
             },
             written: Revisions::default(),
+            changed: ChangedRows::default(),
             seen: Some(BTreeSet::new()),
             options,
             pace: Pace::new(options.rate),
@@ -116,6 +121,7 @@ impl<'a> Writer<'a> {
             self.flush()?;
         }
         let pending = Pending {
+            is_required: value.timestamp_us.is_none() && !self.options.if_absent,
             place,
             value,
             condition,
@@ -148,11 +154,17 @@ impl<'a> Writer<'a> {
         }
         self.pace.wait(batch.len());
         while !batch.is_empty() {
-            self.target
-                .nodes
-                .repeat(|nodes| publish(nodes, &mut batch, &mut self.summary, &mut self.written))?;
+            self.target.nodes.repeat(|nodes| {
+                publish(
+                    nodes,
+                    &mut batch,
+                    &mut self.summary,
+                    &mut self.written,
+                    &mut self.changed,
+                )
+            })?;
         }
-        Ok(())
+        self.changed.compare(&mut self.target.nodes, &mut self.summary)
     }
 
     /// A template that lacks a column gives many rows the same topic.
@@ -212,7 +224,8 @@ impl<'a> Writer<'a> {
         if pending.replaces_earlier(&result, &self.written) {
             return self.put(pending);
         }
-        pending.count(result, &mut self.summary, &mut self.written)
+        pending.count(result, &mut self.summary, &mut self.written, &mut self.changed)?;
+        self.changed.compare(&mut self.target.nodes, &mut self.summary)
     }
 }
 
@@ -222,6 +235,7 @@ fn publish(
     batch: &mut Vec<Pending>,
     summary: &mut Summary,
     written: &mut Revisions,
+    changed: &mut ChangedRows,
 ) -> Result<(), CliError> {
     let now_us = SystemClock.now_us();
     summary.expired += batch
@@ -248,7 +262,7 @@ fn publish(
                 batch.push(pending);
             }
             result if pending.replaces_earlier(&result, written) => batch.push(pending),
-            result => pending.count(result, summary, written)?,
+            result => pending.count(result, summary, written, changed)?,
         }
     }
     outcome
@@ -266,7 +280,13 @@ impl Pending {
     }
 
     /// Counts a final result. Fails if later values would have the same problem.
-    fn count(&self, result: WriteResult, summary: &mut Summary, written: &mut Revisions) -> Result<(), CliError> {
+    fn count(
+        self,
+        result: WriteResult,
+        summary: &mut Summary,
+        written: &mut Revisions,
+        changed: &mut ChangedRows,
+    ) -> Result<(), CliError> {
         match result {
             WriteResult::Answer(answer) if answer.superseded_by.is_none() => {
                 if let Some(revision) = answer.revision {
@@ -276,7 +296,14 @@ impl Pending {
             }
             WriteResult::Answer(_) => summary.skipped += 1,
             WriteResult::Problem(problem) => match problem.status {
-                412 => summary.skipped += 1,
+                412 => {
+                    summary.skipped += 1;
+                    if self.is_required
+                        && let Some(place) = self.place
+                    {
+                        changed.add_skipped(place, self.value);
+                    }
+                }
                 // Never `Unavailable`, which would repeat the batch without this value.
                 401 | 500.. => return Err(CliError::Failed(CliError::from(problem).to_string())),
                 _ => {

@@ -45,7 +45,10 @@ fn messages_fit_a_new_cluster() {
     let refused = run(&cluster, "watch --since 42", "", 1).stderr;
     assert_contains(&refused, "Revision 42 is in the future");
     assert!(!refused.contains("no longer"), "{refused}");
-    assert_contains(&run(&cluster, "delete --filter a", "", 0).stdout, "1 topic deleted");
+    assert_contains(
+        &run(&cluster, "delete --filter a --yes", "", 0).stdout,
+        "1 topic deleted",
+    );
 }
 
 #[test]

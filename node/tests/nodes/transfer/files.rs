@@ -46,7 +46,7 @@ fn newer_values_and_deletions_win_unless_overwritten() {
     run(&cluster, "put n/0000/a newer", "", 0);
     run(&cluster, "delete n/0001/b", "", 0);
     assert_contains(&run(&cluster, "import", &export, 0).stdout, "2 skipped");
-    assert_contains(&run(&cluster, "import", &numbered(1), 0).stdout, "1 skipped");
+    assert_contains(&run(&cluster, "import", &numbered(1), 1).stdout, "1 skipped");
     assert_eq!(records(&cluster, 0)[0]["payload"], "newer");
     assert_contains(&run(&cluster, "import --overwrite", &export, 0).stdout, "2 imported");
     assert_eq!(records(&cluster, 0)[0]["payload"], "0");

@@ -42,7 +42,7 @@ fn later_line_wins_but_other_values_stay() {
     assert_eq!(records(&cluster, 0).len(), 1);
     for skipped in ["2 skipped", "6 skipped"] {
         assert_contains(
-            &run(&cluster, "import --topic d/{id} --value n", table, 0).stdout,
+            &run(&cluster, "import --topic d/{id} --value n", table, 1).stdout,
             skipped,
         );
         assert_eq!(
