@@ -65,7 +65,7 @@ struct Global {
 fn main() -> ExitCode {
     let arguments: Vec<OsString> = std::env::args_os().collect();
     // Exits with 2 for wrong usage and 0 for help.
-    let arguments = parse_arguments(&arguments).unwrap_or_else(|error| error.exit());
+    let mut arguments = parse_arguments(&arguments).unwrap_or_else(|error| error.exit());
     let mut stdout = std::io::stdout().lock();
     let is_terminal = stdout.is_terminal();
     let mut output = Output::new(arguments.global.output, &mut stdout).on_terminal(is_terminal);

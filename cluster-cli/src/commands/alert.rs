@@ -13,7 +13,6 @@ use super::query::Query;
 use crate::client::{Call, Client};
 use crate::error::CliError;
 use crate::output::{Output, count_text, counted, duration, or_dash, printable, shorten};
-use crate::{complain, times};
 
 /// Subcommands of `alert`.
 #[derive(Debug, Subcommand)]
@@ -31,7 +30,7 @@ pub(crate) enum Commands {
     Raised {
         /// Only those of this alert
         name: Option<String>,
-        /// Print at most this many [default: 1000]
+        /// Print at most this many, up to 10,000
         #[arg(long, value_parser = clap::value_parser!(u64).range(1..=LIMIT_MAX as u64))]
         limit: Option<u64>,
     },
@@ -89,12 +88,17 @@ impl Commands {
             Self::List => return list(&client.fetch(&Call::get("/v1/alerts"))?, output),
             Self::Show { name } => return show(&call(Method::GET, name, Vec::new())?, client, output),
             Self::Raised { name, limit } => {
-                let query = vec![("alert", name.clone()), ("limit", limit.map(|limit| limit.to_string()))];
+                let query = vec![
+                    ("alert", name.clone()),
+                    ("limit", Some(limit.unwrap_or(LIMIT_MAX as u64).to_string())),
+                ];
                 let call = Call {
                     query,
                     ..Call::get("/v1/raised-alerts")
                 };
-                return raised(&client.fetch(&call)?, output);
+                let alerts: RaisedAlerts = client.fetch(&call)?;
+                raised(&alerts, output)?;
+                return fail_if_cut(&alerts, *limit);
             }
             Self::Set(set) if set.dry_run => return set.try_out(client, output),
             Self::Set(set) => {
@@ -272,12 +276,19 @@ fn raised(alerts: &RaisedAlerts, output: &mut Output<'_>) -> Result<(), CliError
             shorten(&values, 80),
         ]
     });
-    output.table(["SINCE", "ALERT", "OBJECT", "VALUES"], rows.collect())?;
-    if alerts.count > alerts.items.len() as u64 {
-        complain(&format!(
-            "these are the oldest of {}; --limit selects more",
-            count_text(alerts.count)
-        ));
+    output.table(["SINCE", "ALERT", "OBJECT", "VALUES"], rows.collect())
+}
+
+/// Fails if the answer has fewer alerts than the user has selected.
+fn fail_if_cut(alerts: &RaisedAlerts, limit: Option<u64>) -> Result<(), CliError> {
+    let count = alerts.items.len() as u64;
+    if count >= alerts.count {
+        return Ok(());
     }
+    let text = format!("these are the oldest of {}", count_text(alerts.count));
+    if limit != Some(count) {
+        return Err(CliError::Failed(format!("{text}: name one alert, or list its topics")));
+    }
+    crate::complain(&format_args!("{text}; --limit selects more"));
     Ok(())
 }

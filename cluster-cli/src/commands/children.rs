@@ -3,7 +3,7 @@
 use banyan_api::children::{Child, ChildrenPage};
 use clap::Args;
 
-use super::history::{AsOf, warn_if_partial};
+use super::history::{AsOf, fail_if_partial};
 use super::{ReadOptions, payload_text};
 use crate::client::{Call, Client};
 use crate::error::CliError;
@@ -39,8 +39,8 @@ impl Children {
             whole.items.extend(page.items);
             whole.next = page.next;
         }
-        warn_if_partial(whole.partial);
-        print(&whole, output)
+        print(&whole, output)?;
+        fail_if_partial(whole.partial)
     }
 
     fn call(&self, mut query: Vec<(&'static str, Option<String>)>) -> Call<'static> {

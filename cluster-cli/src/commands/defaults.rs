@@ -9,6 +9,7 @@ use super::change_setting;
 use crate::client::{Call, Client};
 use crate::error::CliError;
 use crate::output::{Output, duration, or_dash};
+use crate::times;
 
 /// Subcommands of `defaults`.
 #[derive(Debug, Subcommand)]

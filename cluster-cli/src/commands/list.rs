@@ -5,7 +5,7 @@ use banyan_api::record::Record;
 use banyan_api::timestamp::format_utc;
 use clap::Args;
 
-use super::history::{AsOf, warn_if_partial};
+use super::history::{AsOf, fail_if_partial};
 use super::{ReadOptions, keep, payload_text};
 use crate::client::{Call, Client};
 use crate::error::CliError;
@@ -70,7 +70,6 @@ impl List {
             whole.scanned = whole.scanned.map(|scanned| scanned + page.scanned.unwrap_or(0));
             whole.next = page.next;
         }
-        warn_if_partial(whole.partial);
         let is_whole = !self.count
             && [&self.start, &self.end, &self.condition]
                 .iter()
@@ -82,7 +81,8 @@ impl List {
                 self.filter.as_ref().or(of_prefix.as_ref()).map_or("#", String::as_str),
             );
         }
-        self.print(&whole, output)
+        self.print(&whole, output)?;
+        fail_if_partial(whole.partial)
     }
 
     fn first(&self, remaining: u64) -> Call<'static> {

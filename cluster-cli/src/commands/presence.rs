@@ -32,19 +32,15 @@ impl Commands {
     pub(super) fn run(&self, client: &Client, output: &mut Output<'_>) -> Result<(), CliError> {
         let call = Call::get("/v1/presence");
         match self {
-            Self::Set { topic, keep } => {
-                let keep_s =
-                    u32::try_from(*keep).map_err(|_| CliError::Usage("--keep: write at most 49710d".to_owned()))?;
-                change_setting(
-                    client,
-                    call,
-                    Some(&PresenceSettings {
-                        topic: topic.clone(),
-                        keep_s,
-                    }),
-                    output,
-                )
-            }
+            Self::Set { topic, keep } => change_setting(
+                client,
+                call,
+                Some(&PresenceSettings {
+                    topic: topic.clone(),
+                    keep_s: *keep,
+                }),
+                output,
+            ),
             Self::Delete => change_setting(client, call, None::<&()>, output),
             Self::List => {
                 let settings: PresenceSettings = client.fetch(&call)?;

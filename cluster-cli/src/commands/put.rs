@@ -11,6 +11,7 @@ use ureq::http::Method;
 use crate::client::{Call, Client};
 use crate::error::CliError;
 use crate::output::Output;
+use crate::times;
 
 /// Arguments of `put`.
 #[derive(Debug, Args)]
@@ -119,7 +120,7 @@ mod tests {
             value: Some("x".into()),
             file: None,
             content_type: None,
-            expiry: Some(60),
+            expiry: Some("60".into()),
             if_revision: Some(7),
             if_absent: false,
             timestamp: Some("1.5".into()),

@@ -17,7 +17,7 @@ use super::settings::{Form, Mistake, unknown};
 use super::variable;
 use crate::error::CliError;
 use crate::output::parse_bytes;
-use crate::{ask, complain, times};
+use crate::{ask, complain};
 
 /// Stands for the `null` of the API where that is not the default.
 pub(super) const UNLIMITED: &str = "unlimited";

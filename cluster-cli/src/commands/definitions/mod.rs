@@ -38,7 +38,7 @@ mod plan;
 #[cfg(test)]
 mod reference_test;
 mod render;
-mod risks;
+pub(super) mod risks;
 mod secret;
 mod session;
 mod settings;

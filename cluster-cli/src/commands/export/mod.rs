@@ -21,7 +21,7 @@ use self::format::FileFormat;
 use self::pages::{Pages, Position};
 pub(super) use self::tree::OWN_VALUE_KEY;
 use super::ReadOptions;
-use super::history::AsOf;
+use super::history::{AsOf, fail_if_partial};
 use crate::client::{Call, Client, Retrying};
 use crate::complain;
 use crate::error::CliError;
@@ -101,15 +101,17 @@ impl Export {
         }
         let (revision, latest) = position.revisions.unwrap_or_default();
         if output.is_json() {
-            return output.json(&serde_json::json!({
+            output.json(&serde_json::json!({
                 "exported": count, "bytes": bytes, "revision": revision, "latest_revision": latest,
-            }));
+            }))?;
+        } else {
+            let (count, size) = (count_text(count), bytes_text(bytes));
+            output.line(&format!(
+                "{count} exported to {} ({size}), revision {revision}",
+                path.display()
+            ))?;
         }
-        let (count, size) = (count_text(count), bytes_text(bytes));
-        output.line(&format!(
-            "{count} exported to {} ({size}), revision {revision}",
-            path.display()
-        ))
+        fail_if_partial(position.is_partial)
     }
 
     /// Exports to standard output.
@@ -121,14 +123,16 @@ impl Export {
         }
         let (mut progress, shows_progress) = (Progress::default(), !std::io::stdout().is_terminal());
         let Some(format) = self.format.filter(|format| *format != FileFormat::Ndjson) else {
-            return self.copy(client, &mut progress, shows_progress, |lines, _| output.bytes(lines));
+            self.copy(client, &mut progress, shows_progress, |lines, _| output.bytes(lines))?;
+            return fail_if_partial(progress.position.is_partial);
         };
         let failed = |error| CliError::Failed(format!("cannot write to a file in TMPDIR: {error}"));
         let mut file = tempfile::tempfile().map_err(failed)?;
         self.copy(client, &mut progress, shows_progress, |lines, _| {
             file.write_all(lines).map_err(failed)
         })?;
-        format.convert(&file, progress.count, self.depth, output)
+        format.convert(&file, progress.count, self.depth, output)?;
+        fail_if_partial(progress.position.is_partial)
     }
 
     /// Passes the lines after `progress` to `write`, a page at a time.
@@ -162,6 +166,7 @@ impl Export {
                         revision,
                         end: true,
                         count: Some(progress.count),
+                        partial: progress.position.is_partial,
                         ..ListEnd::default()
                     },
                     &mut lines,

@@ -6,7 +6,7 @@ use banyan_core::topic::{TopicFilter, TopicName};
 use serde::{Deserialize, Serialize};
 
 use crate::client::{Call, Retrying};
-use crate::commands::history::{AsOf, warn_if_partial};
+use crate::commands::history::AsOf;
 use crate::error::CliError;
 
 /// The position in a list.
@@ -18,6 +18,9 @@ pub(super) struct Position {
     pub(super) revisions: Option<(u64, u64)>,
     /// Whether the last page was read.
     pub(super) is_end: bool,
+    /// Whether topics without a history were left out.
+    #[serde(default)]
+    pub(super) is_partial: bool,
 }
 
 /// The source of an export.
@@ -58,7 +61,6 @@ impl Pages<'_> {
             partial,
             ..
         } = serde_json::from_slice(&body)?;
-        warn_if_partial(partial && position.revisions.is_none());
         let last_topic = items.last().map(|record| record.topic.clone());
         items.retain(|record| {
             Some(&record.topic) != position.last_topic.as_ref()
@@ -67,6 +69,8 @@ impl Pages<'_> {
         let (lowest, highest) = position.revisions.unwrap_or((revision, revision));
         *position = Position {
             is_end: next.is_none(),
+            // A list that continues by prefix covers more than the filter, so only the first page decides.
+            is_partial: position.is_partial || (partial && position.revisions.is_none()),
             cursor: next,
             last_topic: last_topic.or(position.last_topic.take()),
             revisions: Some((lowest.min(revision), highest.max(revision))),

@@ -11,7 +11,6 @@ use clap::{Args, Subcommand};
 use self::definitions::Bounds;
 use self::revert::Revert;
 use crate::client::Client;
-use crate::complain;
 use crate::error::CliError;
 use crate::output::Output;
 use crate::times::{self, Moment};
@@ -125,8 +124,11 @@ impl AsOf {
     }
 }
 
-pub(super) fn warn_if_partial(is_partial: bool) {
+/// Fails if the selection of a command has topics without a history. Call it after printing the others.
+pub(super) fn fail_if_partial(is_partial: bool) -> Result<(), CliError> {
     if is_partial {
-        complain(&"warning: topics without a history are left out");
+        let text = "the result is incomplete: topics without a history are left out; `history list` shows the filters that have one";
+        return Err(CliError::Failed(text.to_owned()));
     }
+    Ok(())
 }

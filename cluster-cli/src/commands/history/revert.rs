@@ -4,7 +4,7 @@ use banyan_api::past::{RevertAnswer, RevertRequest, RevertedTopic};
 use clap::Args;
 use ureq::http::Method;
 
-use super::warn_if_partial;
+use super::fail_if_partial;
 use crate::client::{Call, Client, Retrying};
 use crate::error::CliError;
 use crate::output::{Output, count_text, or_dash, shorten};
@@ -48,12 +48,15 @@ impl Revert {
         }
         let mut nodes = Retrying::new(client);
         let preview = send_all(&mut nodes, &mut request)?;
-        warn_if_partial(preview.partial);
         if self.dry_run || preview.topics.is_empty() {
-            return print(&preview, output);
+            print(&preview, output)?;
+            return fail_if_partial(preview.partial);
         }
         if !self.yes {
             print(&preview, output)?;
+            if preview.partial {
+                complain(&"topics without a history stay as they are");
+            }
             ask::to_confirm("Subscribers will receive these changes. Type yes to continue:", "yes")?;
         }
         request.dry_run = false;
@@ -63,7 +66,8 @@ impl Revert {
                 preview.to, preview.revision
             ));
         })?;
-        print(&done, output)
+        print(&done, output)?;
+        fail_if_partial(done.partial)
     }
 }
 

@@ -19,7 +19,7 @@ use crate::{complain, times};
 pub(crate) struct Show {
     /// A topic, or a topic filter
     filter: String,
-    /// Begin with the value that held at this time, such as -24h or 2026-12-01T08:00Z
+    /// Begin with the value that held at this time, such as -24h, 2026-12-01T08:00Z or Unix time
     #[arg(long, value_name = "TIME", value_parser = times::time, allow_hyphen_values = true)]
     from: Option<String>,
     /// End before this time
@@ -35,8 +35,8 @@ pub(crate) struct Show {
     #[arg(long, value_name = "TIME", value_parser = Step::parse, requires_if("all", "from"), requires_if("all", "to"))]
     step: Option<Step>,
     /// Shift the steps: with -2h, days begin at midnight in UTC+2
-    #[arg(long, value_name = "TIME", value_parser = offset_s, requires = "step", allow_hyphen_values = true)]
-    step_offset: Option<i128>,
+    #[arg(long, value_name = "TIME", value_parser = parse_offset_s, requires = "step", allow_hyphen_values = true)]
+    step_offset: Option<i32>,
     /// The path of those numbers within each topic's value, such as '$.celsius' [default: the whole value]
     #[arg(long, requires = "step")]
     path: Option<String>,
@@ -99,23 +99,21 @@ impl Show {
             (whole.next, whole.horizon) = (page.next, page.horizon);
             whole.truncated |= page.truncated;
         }
-        warn_if_partial(whole.partial);
-        let printed = self.print(&whole, output);
+        self.print(&whole, output)?;
         if whole.steps.as_ref().is_some_and(Vec::is_empty) {
             let path = self.path.as_deref().unwrap_or("$");
             complain(&format_args!(
                 "no value in this range has a number at {path}; --path begins at the value of each topic, as in '$.celsius'"
             ));
         }
-        // After the rows, where a long list does not hide it.
         if whole.truncated {
-            complain(&format_args!(
-                "warning: values may be missing, because the history is complete only from {} (revision {})",
+            return Err(CliError::Failed(format!(
+                "values may be missing, because the history is complete only from {} (revision {}): select a later range",
                 format_utc(whole.horizon.time),
                 whole.horizon.revision
-            ));
+            )));
         }
-        printed
+        fail_if_partial(whole.partial)
     }
 
     fn print(&self, whole: &PastPage, output: &mut Output<'_>) -> Result<(), CliError> {
@@ -157,7 +155,7 @@ impl Show {
 
     fn step_offset_s(&self) -> Option<i128> {
         match self.step? {
-            Step::Seconds(_) => self.step_offset,
+            Step::Seconds(_) => self.step_offset.map(i128::from),
             Step::All => Some((whole_seconds(self.from.as_deref()) % self.step_s()?).into()),
         }
     }
@@ -165,8 +163,8 @@ impl Show {
     /// The offset from UTC of the time zone in which steps of whole days begin at midnight; otherwise 0.
     fn zone_s(&self) -> i64 {
         let has_days = self.step_s().is_some_and(|step| step.is_multiple_of(86_400));
-        let is_zone = |offset: &i128| has_days && offset % 60 == 0 && offset.abs() <= 14 * 3_600;
-        self.step_offset.filter(is_zone).map_or(0, |offset| -offset as i64)
+        let is_zone = |offset: &i32| has_days && offset % 60 == 0 && offset.abs() <= 14 * 3_600;
+        self.step_offset.filter(is_zone).map_or(0, |offset| -i64::from(offset))
     }
 
     fn call(&self, cursor: Option<String>, remaining: u64) -> Call<'static> {

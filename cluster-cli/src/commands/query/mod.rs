@@ -2,23 +2,24 @@
 //!
 //! | module | responsibility |
 //! |---|---|
+//! | `pages` | all pages of a result, and whether it is exact |
 //! | `table` | a result as a table |
 //! | `watch` | `--watch` |
 //! | `patch` | `--patch` |
 
+mod pages;
 mod patch;
 mod table;
 mod watch;
 
 use std::collections::BTreeMap;
 
-use banyan_api::object::{DOUBTS_MAX, ObjectPage};
 use clap::Args;
 use serde_json::value::RawValue;
 
+use self::pages::Matches;
 use super::ReadOptions;
-use super::history::{AsOf, warn_if_partial};
-use super::list::page_limit;
+use super::history::AsOf;
 use crate::client::{Call, Client};
 use crate::complain;
 use crate::error::CliError;
@@ -38,7 +39,7 @@ pub(crate) struct Query {
     /// Print only this path or function; can be repeated
     #[arg(long, value_name = "PATH")]
     select: Vec<String>,
-    /// Order by this path or function instead of by topic, and ties by the next one; selects 1,000 objects unless --limit is given
+    /// Order by this path or function instead of by topic, and ties by the next one
     #[arg(long, value_name = "PATH")]
     order_by: Vec<String>,
     /// The greatest values first
@@ -50,7 +51,7 @@ pub(crate) struct Query {
     /// Begin behind this position, which an earlier result in the same order has named
     #[arg(long, value_name = "POSITION", allow_hyphen_values = true)]
     after: Option<String>,
-    /// Print at most this many objects
+    /// Print or patch at most this many objects
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     limit: Option<u64>,
     /// Print only the number of objects
@@ -104,39 +105,14 @@ impl Query {
         if let [subtopic, changes] = &self.patch[..] {
             return self.patch_all(subtopic, changes, client, output);
         }
-        let result = self.fetch(self.call()?, client)?;
+        let matches = Matches::fetch(self.call()?, self.limit, client)?;
+        let result = &matches.result;
         let warnings = match output.is_json() {
-            true => output.json(&result).map(|()| self.warnings(&result))?,
-            false => self.print(&result, output)?,
+            true => output.json(result).map(|()| self.warnings(result))?,
+            false => self.print(result, output)?,
         };
         warnings.iter().for_each(|warning| complain(warning));
-        Ok(())
-    }
-
-    /// Reads all pages at one revision, as one result.
-    fn fetch(&self, mut call: Call<'_>, client: &Client) -> Result<ObjectPage, CliError> {
-        let limit = self.limit.unwrap_or(u64::MAX);
-        let first_limit = match self.order_by.is_empty() && self.after.is_none() {
-            false => self.limit.map(|limit| limit.to_string()),
-            true => self.limit.map(page_limit),
-        };
-        let common = call.query.len();
-        call.query.push(("limit", first_limit));
-        let mut whole: ObjectPage = client.fetch(&call)?;
-        while let remaining @ 1.. = limit.saturating_sub(whole.items.len() as u64)
-            && let Some(cursor) = whole.next.take()
-        {
-            call.query.truncate(common);
-            call.query
-                .extend([("cursor", Some(cursor)), ("limit", Some(page_limit(remaining)))]);
-            let page: ObjectPage = client.fetch(&call)?;
-            whole.items.extend(page.items);
-            whole.doubts.extend(page.doubts);
-            whole.doubts.truncate(DOUBTS_MAX);
-            (whole.next, whole.mismatched) = (page.next, whole.mismatched + page.mismatched);
-        }
-        warn_if_partial(whole.partial);
-        Ok(whole)
+        matches.fail_unless_exact()
     }
 
     fn call(&self) -> Result<Call<'static>, CliError> {

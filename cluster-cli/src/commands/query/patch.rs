@@ -10,7 +10,7 @@ use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 use ureq::http::Method;
 
-use super::Query;
+use super::{Matches, Query};
 use crate::client::{Call, Client, Retrying};
 use crate::error::CliError;
 use crate::output::{Output, counted, printable};
@@ -50,14 +50,20 @@ impl Query {
         let mut call = self.call()?;
         // No object has this member, so only the roots are returned.
         call.query.push(("select", Some("$['#']".to_owned())));
-        let matches = self.fetch(call, client)?;
-        self.warnings(&matches).iter().for_each(|warning| complain(warning));
-        let targets = Vec::from_iter(matches.items.into_iter().map(|item| Target {
+        if self.limit.is_none() && self.after.is_none() {
+            // The order selects nothing here, and without it all pages show one revision.
+            call.query.retain(|(name, _)| !matches!(*name, "order_by" | "order"));
+        }
+        let matches = Matches::fetch(call, self.limit, client)?;
+        self.warnings(&matches.result)
+            .iter()
+            .for_each(|warning| complain(warning));
+        let targets = Vec::from_iter(matches.result.items.iter().map(|item| Target {
             topic: match subtopic {
                 "." => item.topic.clone(),
                 _ => format!("{}/{subtopic}", item.topic),
             },
-            root: item.topic,
+            root: item.topic.clone(),
         }));
         if !targets.is_empty() {
             let examples =
@@ -101,7 +107,7 @@ impl Query {
             false => output.line(&format!("patched {}", counted(patched as u64, "topic")))?,
         }
         match failed {
-            0 => Ok(()),
+            0 => matches.fail_unless_exact(),
             _ => Err(CliError::Failed(format!(
                 "could not patch {}",
                 counted(failed as u64, "topic")

@@ -40,7 +40,7 @@ impl Query {
             (Some(after), Some(count)) if !self.watch => {
                 Some(format!("{count} objects match; --after {} continues", printable(after)))
             }
-            (_, Some(count)) if self.after.is_none() && result.count.as_ref().is_some_and(is_cut) => {
+            (_, Some(count)) if self.watch && self.after.is_none() && result.count.as_ref().is_some_and(is_cut) => {
                 Some(format!("these are the first of {count} objects; --limit selects more"))
             }
             _ => None,

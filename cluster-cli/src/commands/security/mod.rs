@@ -18,6 +18,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use ureq::http::Method;
 
+use super::session::fail_if_silent;
 use crate::client::{Call, Client};
 use crate::error::CliError;
 use crate::output::{Output, or_dash, printable};
@@ -135,7 +136,8 @@ fn print_refusals(client: &Client, output: &mut Output<'_>) -> Result<(), CliErr
         ..Call::default()
     })?;
     if output.is_json() {
-        return output.json(&refusals);
+        output.json(&refusals)?;
+        return fail_if_silent(&refusals.silent);
     }
     let row = |refusal: &Refusal| {
         [
@@ -155,10 +157,7 @@ fn print_refusals(client: &Client, output: &mut Output<'_>) -> Result<(), CliErr
         ],
         refusals.items.iter().map(row).collect(),
     )?;
-    match refusals.silent.is_empty() {
-        true => Ok(()),
-        false => output.line(&format!("! no answer from node {}", numbers(&refusals.silent))),
-    }
+    fail_if_silent(&refusals.silent)
 }
 
 fn numbers(numbers: &[u64]) -> String {

@@ -6,8 +6,8 @@ use banyan_core::cause::Cause;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 
+use super::fail_if_silent;
 use super::selection::Clients;
-use super::warn_of_silence;
 use crate::client::{Call, Client};
 use crate::complain;
 use crate::error::CliError;
@@ -38,13 +38,14 @@ impl Ends {
         ]);
         let ends = fetch(client, query)?;
         if output.is_json() {
-            return output.json(&ends);
+            output.json(&ends)?;
+        } else {
+            print(&ends, output)?;
+            if ends.more {
+                complain(&"there are older ones: raise --limit, or select fewer clients");
+            }
         }
-        print(&ends, output)?;
-        if ends.more {
-            complain(&"there are older ones: raise --limit, or select fewer clients");
-        }
-        Ok(())
+        fail_if_silent(&ends.silent)
     }
 }
 
@@ -58,9 +59,7 @@ pub(super) fn fetch(client: &Client, query: Vec<(&str, Option<String>)>) -> Resu
 
 pub(super) fn print(ends: &Disconnects, output: &mut Output<'_>) -> Result<(), CliError> {
     let header = ["ENDED", "CLIENT", TENANT, "USER", "NODE", "ADDRESS", "CAUSE", "DETAIL"];
-    output.table(header, ends.items.iter().map(row).collect())?;
-    warn_of_silence(&ends.silent);
-    Ok(())
+    output.table(header, ends.items.iter().map(row).collect())
 }
 
 fn row(end: &Disconnect) -> [String; 8] {

@@ -5,7 +5,7 @@ use clap::{ArgGroup, Args};
 use ureq::http::Method;
 
 use super::selection::Selection;
-use super::{path, warn_of_silence};
+use super::{fail_if_silent, path};
 use crate::client::{Call, Client};
 use crate::error::CliError;
 use crate::output::{Output, counted, printable};
@@ -41,10 +41,14 @@ impl Kick {
             self.confirm(client)?;
         }
         let ended = self.send(client, self.dry_run)?;
+        self.print(&ended, output)?;
+        fail_if_silent(&ended.silent)
+    }
+
+    fn print(&self, ended: &EndedSessions, output: &mut Output<'_>) -> Result<(), CliError> {
         if output.is_json() {
-            return output.json(&ended);
+            return output.json(ended);
         }
-        warn_of_silence(&ended.silent);
         let sessions = counted(ended.client_ids.len() as u64, "session");
         if !self.dry_run {
             return output.line(&format!("ended {sessions}"));

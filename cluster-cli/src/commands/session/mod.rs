@@ -61,7 +61,11 @@ impl Session {
                 selection,
                 order,
                 limit,
-            } => print_list(&fetch_all(client, selection, order.as_deref(), *limit)?, output),
+            } => {
+                let sessions = fetch_all(client, selection, order.as_deref(), *limit)?;
+                print_list(&sessions, output)?;
+                fail_if_silent(&sessions.silent)
+            }
             Self::Show { client_id, tenant } => show(client, client_id, tenant.clone(), output),
             Self::Backlog { limit } => {
                 let backlogs = client.fetch(&Call {
@@ -90,30 +94,40 @@ fn show(client: &Client, client_id: &str, tenant: Option<String>, output: &mut O
     if let Ok(session) = &session {
         print_one(session, output)?;
     }
+    let mut silent = Vec::new();
     if !output.is_json() && matches!(session, Ok(_) | Err(CliError::NotFound(_))) {
         match ends::fetch(
             client,
             vec![("client_id", Some(client_id.to_owned())), ("tenant", tenant)],
         ) {
-            Ok(ends) if ends.items.is_empty() => warn_of_silence(&ends.silent),
             Ok(ends) => {
-                if session.is_ok() {
-                    output.line("")?;
+                if !ends.items.is_empty() {
+                    if session.is_ok() {
+                        output.line("")?;
+                    }
+                    ends::print(&ends, output)?;
                 }
-                ends::print(&ends, output)?;
+                silent = ends.silent;
             }
             Err(error) => complain(&format_args!("warning: cannot read its disconnects: {error}")),
         }
     }
-    session.map(drop)
+    match (session, fail_if_silent(&silent)) {
+        (Err(missing), Err(silence)) => {
+            complain(&silence);
+            Err(missing)
+        }
+        (session, ends) => session.and(ends),
+    }
 }
 
-fn warn_of_silence(nodes: &[u64]) {
-    for node in nodes {
-        complain(&format_args!(
-            "warning: node {node} has not answered; the details of its clients are missing"
-        ));
+/// Fails if an answer lacks the parts of `nodes`. Call it after printing the other parts.
+pub(super) fn fail_if_silent(nodes: &[u64]) -> Result<(), CliError> {
+    if nodes.is_empty() {
+        return Ok(());
     }
+    let nodes = Vec::from_iter(nodes.iter().map(|node| format!("node {node} has not answered"))).join(", ");
+    Err(CliError::Failed(format!("the result is incomplete: {nodes}")))
 }
 
 /// Fetches all pages.
@@ -169,7 +183,6 @@ fn print_list(sessions: &Sessions, output: &mut Output<'_>) -> Result<(), CliErr
         "MESSAGES/S",
         TENANT,
     ];
-    warn_of_silence(&sessions.silent);
     output.table(header, sessions.items.iter().map(row).collect())
 }
 

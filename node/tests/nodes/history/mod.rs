@@ -27,8 +27,14 @@ fn start(size: usize, settings: &[(&str, &str)]) -> Cluster {
 /// The JSON that a successful command prints.
 #[track_caller]
 fn run(cluster: &Cluster, line: &str) -> Value {
+    run_with_code(cluster, line, 0)
+}
+
+/// The JSON that a command prints before it exits with `code`.
+#[track_caller]
+fn run_with_code(cluster: &Cluster, line: &str, code: i32) -> Value {
     let ran = banyanctl::run_quietly(cluster, &Vec::from_iter(cluster.indexes()), &format!("-o json {line}"));
-    assert_eq!(ran.code, 0, "{line}: {ran:?}");
+    assert_eq!(ran.code, code, "{line}: {ran:?}");
     serde_json::from_str(&ran.stdout).expect("JSON")
 }
 

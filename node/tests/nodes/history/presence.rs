@@ -6,7 +6,7 @@ use banyan_testing::cluster::Cluster;
 use banyan_testing::{banyanctl, wait};
 use serde_json::{Value, json};
 
-use super::{TIMEOUT, assert_refused, column, restored, run, start, write};
+use super::{TIMEOUT, assert_refused, column, restored, run, run_with_code, start, write};
 
 /// Waits until exactly `expected` are connected. Their topics must agree at once.
 #[track_caller]
@@ -88,7 +88,7 @@ fn a_revert_leaves_presence_out_and_marks_cut_values() {
     device.disconnect();
     assert_online(&cluster, &[]);
     write(&cluster, "put plant/device/note short");
-    let plan = run(&cluster, &format!("history revert # --to {before} --dry-run"));
+    let plan = run_with_code(&cluster, &format!("history revert # --to {before} --dry-run"), 1);
     let then = format!("x{}…", "ü".repeat(59));
     assert_eq!(
         plan["topics"],

@@ -125,7 +125,7 @@ fn each_read_as_of_a_revision_equals_the_read_at_that_revision() {
         run(&cluster, line);
     }
     assert_eq!(
-        reads.map(|line| banyanctl::ok(&cluster, &[1], &format!("{line} --as-of {revision}"))),
+        reads.map(|line| banyanctl::run(&cluster, &[1], &format!("{line} --as-of {revision}")).stdout),
         then
     );
     let feed = get(&cluster, 2, &format!("/v1/changes?every=true&since={revision}"));

@@ -1,4 +1,4 @@
-//! A report is complete, or says that it is not.
+//! A report is complete, or the command fails.
 
 use banyan_testing::cluster::Cluster;
 use banyan_testing::{banyanctl, wait};
@@ -26,7 +26,7 @@ fn trim(cluster: &Cluster, changes: u64) -> Value {
 fn range_that_begins_before_the_oldest_kept_value_is_marked() {
     let cluster = start(1, &[]);
     let revisions = [9, 1, 2, 3, 4].map(|value| write(&cluster, &format!("put plant/a {value}")));
-    assert!(!warns(&cluster, &format!("--since {}", revisions[0])));
+    assert!(!fails(&cluster, &format!("--since {}", revisions[0])));
     let horizon = trim(&cluster, 2);
 
     for options in [
@@ -38,11 +38,11 @@ fn range_that_begins_before_the_oldest_kept_value_is_marked() {
         &format!("--since {}", revisions[0]),
         &format!("--until {}", revisions[0]),
     ] {
-        assert!(warns(&cluster, options), "{options}");
+        assert!(fails(&cluster, options), "{options}");
     }
     let since_horizon = format!("--since {}", horizon["revision"]);
     for options in ["", &since_horizon, &format!("{since_horizon} --from -30d")] {
-        assert!(!warns(&cluster, options), "{options}");
+        assert!(!fails(&cluster, options), "{options}");
     }
     let from = |time_us: u64| get(&cluster, 0, &format!("/v1/history?topic=plant/a&from={time_us}"));
     let time_us = horizon["time"].as_u64().unwrap();
@@ -126,7 +126,7 @@ fn csv_of_days_has_local_dates_and_no_day_before_the_range() {
     }
     let line = "history show plant/a --from 1970-01-11T00:00+02:00 --step 1d --step-offset -2h --csv";
     assert_eq!(
-        Vec::from_iter(banyanctl::ok(&cluster, &[0], line).lines().skip(1)),
+        Vec::from_iter(banyanctl::run(&cluster, &[0], line).stdout.lines().skip(1)),
         [r#""plant/a","1970-01-11T00:00:00+02:00",1,1,1,1,1,1"#]
     );
 }
@@ -140,8 +140,12 @@ fn one_step_covers_exactly_the_range() {
     let line = "history show plant/a --from 1970-01-01T00:02Z --to 1970-01-01T00:07Z --step all";
     let step =
         json!({"topic": "plant/a", "at": 120_000_000, "count": 2, "min": 1.0, "max": 2.0, "sum": 3.0, "last": 2.0});
-    assert_eq!(run(&cluster, line)["steps"], json!([step]));
-    assert_eq!(run(&cluster, &format!("{line} --limit 1"))["steps"], json!([step]));
+    // The range begins before the history.
+    assert_eq!(run_with_code(&cluster, line, 1)["steps"], json!([step]));
+    assert_eq!(
+        run_with_code(&cluster, &format!("{line} --limit 1"), 1)["steps"],
+        json!([step])
+    );
     let wrong_path = banyanctl::run(&cluster, &[0], &format!("{line} --path $.state.bar"));
     assert!(
         wrong_path.stderr.contains("has a number at $.state.bar"),

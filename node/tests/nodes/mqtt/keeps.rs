@@ -285,7 +285,7 @@ fn mistakes_are_explained() {
         ("a/+ --to b/%3", "no level 3"),
         ("a/# --to %t", "omit it"),
         ("a/# --skip b/#", "from the first level on"),
-        ("a/# --expiry 0", "write a time"),
+        ("a/# --expiry 0", "at least 1s"),
         ("a/# --follow-deletes", "--to"),
         ("a/# --to b/%u --follow-deletes", "depends on the publisher"),
     ] {

@@ -133,7 +133,7 @@ fn the_command_prints_columns_groups_and_warnings() {
         let line = format!("--token {token} query fleet/+/+ {line}");
         let ran = banyan_testing::banyanctl::run_with_input(&endpoint, line.split(' '), "");
         ran.show(&line);
-        assert_eq!(ran.code, 0);
+        assert_eq!(ran.code, i32::from(ran.stderr.contains("another type")));
         ran
     };
     let low = run(
