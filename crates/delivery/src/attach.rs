@@ -53,13 +53,16 @@ pub fn attach(
         return Err(error);
     }
     broker.traffic().connected();
-    let driver = if replicated {
+    let mut driver = if replicated {
         resume::resume(context, &session, &outbox, settings).resume_views(&session, snapshot.revision)
     } else {
         broker.attach(&outbox, [], []);
         Driver::new(context, outbox, Recording::SharedExactlyOnce, settings)
     }
     .authorized_by(rules, session.reads);
+    if let Some(takeover) = registry.takeover_of(&client.client_id) {
+        driver.await_report(takeover);
+    }
     if replicated && let Err(error) = broker.catch_up(driver.outbox(), &snapshot) {
         registry.depart(fence, LOST);
         return Err(error);

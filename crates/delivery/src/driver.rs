@@ -177,7 +177,8 @@ impl Driver {
             .as_deref()
             .and_then(Member::deadline)
             .filter(|_| self.pending.is_none());
-        [acks, blocked, self.replays.deadline(), self.room.deadline()]
+        let report = self.unrecorded.report_deadline();
+        [acks, blocked, report, self.replays.deadline(), self.room.deadline()]
             .into_iter()
             .flatten()
             .min()
@@ -231,7 +232,8 @@ impl Driver {
             self.outbox.stop_assigned();
             self.read_assigned()?;
         }
-        let is_sent_again = self.send_again(connection, out, bytes_target)?;
+        let awaits_report = self.unrecorded.awaits_report(connection);
+        let is_sent_again = self.send_again(connection, out, bytes_target)? && !awaits_report;
         // Acknowledgements are proposed even before everything was sent again: the client's receive window may depend
         // on them.
         if is_sent_again && (self.pending.is_none() || self.recording == Recording::SharedExactlyOnce) {

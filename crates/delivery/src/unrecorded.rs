@@ -9,8 +9,12 @@
 //! ```
 //!
 //! No message is sent this way while a `Progress` is pending: if that failed, `Delivered` could pass the messages that it records.
+//!
+//! A repetition has DUP only if the message is known to have been sent, because some consumers skip messages with that flag. A
+//! connection that ends reports what it has sent. Only the death of its node leaves that unknown.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_core::command::{Progress, Sent, Undelivered, Verdict};
@@ -21,11 +25,14 @@ use tokio::time::Instant;
 
 use crate::Driver;
 use crate::progress::ACK_DELAY;
+use crate::session::takeover::Takeover;
 
 /// The most messages that the state may lack.
 const MESSAGES_MAX: usize = 1_024;
 /// The time after which unacknowledged messages are put in flight, so that retention cannot drop them.
 const UNACKNOWLEDGED_DELAY: Duration = Duration::from_secs(10);
+/// The longest wait for the report of a displaced connection. Its node may have died.
+const REPORT_TIME: Duration = Duration::from_secs(2);
 
 /// The client's answer to a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,6 +59,15 @@ pub(crate) struct Unrecorded {
     last: Option<MessagePosition>,
     /// A former connection may have sent so many further messages, up to this position.
     repeated: Option<(usize, MessagePosition)>,
+    /// The last message that a former connection is known to have sent.
+    known: Option<MessagePosition>,
+    /// The report that may name a later one, and the end of the wait for it.
+    awaited: Option<(Arc<Takeover>, Instant)>,
+}
+
+/// Whether `position` names a message that was sent. Where the state knows no such message, it has the end of a revision.
+fn is_exact(position: MessagePosition) -> bool {
+    position != MessagePosition::end_of(position.revision)
 }
 
 impl Unrecorded {
@@ -59,8 +75,26 @@ impl Unrecorded {
     pub(crate) fn after(sent_through: Option<MessagePosition>) -> Self {
         Self {
             repeated: sent_through.map(|position| (MESSAGES_MAX, position)),
+            known: sent_through.filter(|position| is_exact(*position)),
             ..Self::default()
         }
+    }
+
+    /// Whether new messages must wait for the report of the displaced connection.
+    pub(crate) fn awaits_report(&mut self, connection: &Connection) -> bool {
+        let is_over = |(takeover, until): &mut (Arc<Takeover>, Instant)| {
+            takeover.sent_through().is_some() || connection.is_link() || Instant::now() >= *until
+        };
+        if let Some((takeover, _)) = self.awaited.take_if(is_over) {
+            let reported = takeover.sent_through().copied().flatten();
+            self.known = self.known.max(reported.filter(|position| is_exact(*position)));
+        }
+        self.awaited.is_some()
+    }
+
+    /// The end of that wait.
+    pub(crate) fn report_deadline(&self) -> Option<Instant> {
+        self.awaited.as_ref().map(|(_, until)| *until)
     }
 
     /// Whether a message is not acknowledged, or must be recorded by the connection itself.
@@ -90,17 +124,25 @@ impl Unrecorded {
         self.repeated.take_if(|(count, last)| *count == 0 || position > *last);
         if let Some((count, _)) = &mut self.repeated {
             *count -= 1;
-            connection.repeat(packet_id);
+            connection.repeat(packet_id, Some(position) <= self.known);
         }
         Some(packet_id)
     }
 }
 
 impl Driver {
-    /// The last message that the connection has sent unrecorded.
+    /// The last message that this or a former connection is known to have sent unrecorded.
     #[must_use]
-    pub const fn sent_through(&self) -> Option<MessagePosition> {
-        self.unrecorded.last
+    pub fn sent_through(&self) -> Option<MessagePosition> {
+        self.unrecorded.last.max(self.unrecorded.known)
+    }
+
+    /// Holds new messages back until the connection that this one has displaced reports which of them it has sent.
+    pub(crate) fn await_report(&mut self, takeover: Arc<Takeover>) {
+        if self.unrecorded.repeated.is_some() {
+            takeover.notify(&self.outbox);
+            self.unrecorded.awaited = Some((takeover, Instant::now() + REPORT_TIME));
+        }
     }
 
     /// Adds the message at `position` to the unrecorded ones, if it may be sent now under `packet_id`. Returns whether it has.

@@ -151,11 +151,29 @@ impl MqttClient {
         session: SessionOptions,
         deadline: Duration,
     ) -> Result<(Self, bool), MqttError> {
+        Self::resume_with(net, address, (client_id, token), session, &[], deadline).await
+    }
+
+    /// As [`resume`](Self::resume), with the user properties `controls` switched on.
+    ///
+    /// # Errors
+    /// As [`connect`](Self::connect).
+    pub async fn resume_with(
+        net: &dyn Net,
+        address: &str,
+        (client_id, token): (&str, Option<String>),
+        session: SessionOptions,
+        controls: &[&'static str],
+        deadline: Duration,
+    ) -> Result<(Self, bool), MqttError> {
         let mut packet = connect_packet(client_id, token, session.receive_maximum);
         if let Packet::Connect(connect) = &mut packet {
             connect.clean_start = session.clean_start;
             connect.session_expiry_s = Some(session.expiry_s);
             connect.will = session.will;
+            connect
+                .user_properties
+                .extend(controls.iter().map(|name| property(name, "on")));
         }
         Self::open(net, address, &packet, deadline).await
     }

@@ -16,6 +16,9 @@ use crate::client::late::LateAcks;
 use crate::client::mqtt::{Incoming, MqttClient, MqttError, SessionOptions};
 use crate::history::Serial;
 
+/// The user properties by which a node recognises the link of another cluster.
+const LINK_CONTROLS: [&str; 2] = ["banyan-cursors", "banyan-own-properties"];
+
 pub(super) struct Receiver {
     pub(super) client_id: String,
     /// The token of its tenant.
@@ -54,6 +57,11 @@ impl Receiver {
         }
     }
 
+    /// A link gets DUP on each repetition, also after the death of a node.
+    const fn is_link(&self) -> bool {
+        matches!(self.reader, Reader::Archive(_) | Reader::Device(_, 0 | 4 | 8))
+    }
+
     async fn connect_once(&self, fleet: &Fleet, session: &mut Session, random: &mut StdRng) -> Result<(), MqttError> {
         let options = SessionOptions {
             clean_start: false,
@@ -62,15 +70,9 @@ impl Receiver {
             receive_maximum: [Some(1), Some(16), None, None][random.random_range(0..4)],
         };
         let address = fleet.any_address(random);
-        let (mut mqtt, _) = MqttClient::resume(
-            &fleet.net,
-            &address,
-            &self.client_id,
-            self.token.clone(),
-            options,
-            TIMEOUT,
-        )
-        .await?;
+        let login = (self.client_id.as_str(), self.token.clone());
+        let controls: &[_] = if self.is_link() { &LINK_CONTROLS } else { &[] };
+        let (mut mqtt, _) = MqttClient::resume_with(&fleet.net, &address, login, options, controls, TIMEOUT).await?;
         session.late.begin(fleet.phase.get() == Phase::Traffic, random);
         // Shorter than the Keep Alive.
         let until = Instant::now() + up_to_ms([300, 4_000][random.random_range(0..2)], random);
@@ -120,7 +122,7 @@ impl Receiver {
             let serial = Serial::of_payload(&publish.payload).expect("a serial");
             ledger.on_received(self.reader, serial, is_exact);
             let former = session.packet_ids.insert(serial, packet_id);
-            if former.is_some_and(|former| former != packet_id || !publish.dup)
+            if former.is_some_and(|former| former != packet_id || self.is_link() && !publish.dup)
                 && !matches!(self.reader, Reader::Group(_))
             {
                 let fault = format!(

@@ -1,7 +1,7 @@
 //! I-23: over all its connections, to any node, a session receives exactly its messages, in order and without a gap.
-//! Repeated messages have the DUP flag and their original packet identifier.
+//! Repeated messages have their original packet identifier, and the DUP flag unless they come over another connection (I-25).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::protocol::no_error;
 use super::sessions::{device_sessions, name, story};
@@ -22,7 +22,8 @@ impl Invariant for NoGap {
         no_error(finished, ID)?;
         for session in device_sessions(finished) {
             let expected = &session.expected;
-            let mut seen = BTreeSet::new();
+            // The connection over which each message has arrived last.
+            let mut seen = BTreeMap::new();
             // Number of expected messages that have arrived or were skipped. A message with QoS 1 may be in the log
             // twice, and each copy may be repeated, so several positions are possible.
             let mut places: BTreeSet<usize> = [0].into();
@@ -30,7 +31,8 @@ impl Invariant for NoGap {
                 let next = places
                     .last()
                     .and_then(|place| expected.get((*place).max(session.early)));
-                let is_repeated = receipt.dup && receipt.qos == 1 && seen.contains(&receipt.serial);
+                let is_marked = |connection| receipt.dup || connection != receipt.connection;
+                let is_repeated = receipt.qos == 1 && seen.get(&receipt.serial).copied().is_some_and(is_marked);
                 let reachable = places.iter().flat_map(|place| *place..=session.early.max(*place));
                 let new = reachable.filter(|place| expected.get(*place) == Some(&receipt.serial));
                 let mut new: BTreeSet<usize> = new.map(|place| place + 1).collect();
@@ -51,7 +53,7 @@ impl Invariant for NoGap {
                         ),
                     });
                 }
-                seen.insert(receipt.serial);
+                seen.insert(receipt.serial, receipt.connection);
                 places = new;
             }
         }

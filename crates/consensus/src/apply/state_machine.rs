@@ -14,6 +14,7 @@ use banyan_core::command::Entry;
 use banyan_core::feature::{FeatureLevel, UnknownLevel};
 use banyan_core::keep::KeepRules;
 use banyan_core::keyspace::catalog::Catalog;
+use banyan_core::position::MessagePosition;
 use banyan_core::security::Directory;
 use banyan_core::state::{
     self, AppliedId, ApplyError, Assigned, BatchOutcome, Closed, LargeValues, Members, OpenError, OriginOpened, State,
@@ -96,6 +97,8 @@ pub trait ApplyObserver: Send + Sync {
     fn on_closing(&self, _closed: &Closed) {}
     /// The same, once all readers see the state after that entry.
     fn on_closed(&self, closed: &Closed);
+    /// The connection `fence`, which an earlier entry has closed, reports the last message that it has sent unrecorded.
+    fn on_departed(&self, _fence: u64, _sent_through: Option<MessagePosition>) {}
     /// The entry at `log_index`, with log time `log_time_us`, assigned a message of a shared subscription to a
     /// connection.
     fn on_assigned(&self, assigned: &Assigned, log_index: u64, log_time_us: u64);
@@ -447,6 +450,9 @@ impl SharedState {
         if let Some(observer) = self.observer.get() {
             // Before the outcomes: a client that gets its CONNACK may rely on the previous connection being closed.
             applied.closed.iter().for_each(|closed| observer.on_closed(closed));
+            for (fence, sent_through) in applied.departed {
+                observer.on_departed(fence, sent_through);
+            }
         }
         // Update readers first: a client that gets the outcome may read, subscribe or request changes at once.
         let former = self.publish_position(position);

@@ -16,6 +16,7 @@ use crate::feature::{FeatureLevel, UnknownLevel};
 use crate::keyspace::FormatError;
 use crate::limits::SESSION_CHUNK_MAX;
 use crate::planted::{Bug, planted};
+use crate::position::MessagePosition;
 use crate::store::StoreError;
 use crate::topic::TopicName;
 use crate::wire::DecodeError;
@@ -31,6 +32,9 @@ pub struct Applied {
     pub origins: Vec<OriginOpened>,
     /// Connections that were ended, in order.
     pub closed: Vec<Closed>,
+    /// The fences of connections that have reported their end after a takeover, with their
+    /// [`sent_through`](crate::command::Disconnect::sent_through).
+    pub departed: Vec<(u64, Option<MessagePosition>)>,
     /// Assigned messages of shared subscriptions with their receivers, in order.
     pub assigned: Vec<Assigned>,
     /// The topics of new dead letters, which are among the changes.
@@ -319,6 +323,9 @@ impl State {
             };
         };
         let Some(client_id) = self.consumers.sessions().client_of(fence) else {
+            if let Operation::Disconnect(disconnect) = operation {
+                applied.departed.push((fence, disconnect.sent_through));
+            }
             return Ok(Outcome::Fenced);
         };
         let client_id = client_id.clone();

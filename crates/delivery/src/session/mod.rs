@@ -12,6 +12,7 @@
 //! | module | responsibility |
 //! |---|---|
 //! | [`registry`] | connections by fence: closes those ended by the state, reports those that ended here |
+//! | `takeover` | tells a connection which messages the one that it has displaced has sent |
 //! | [`backlog`] | fills the outboxes of lagging connections |
 //! | [`delivered`] | records the acknowledgements of many sessions at once |
 //! | [`housekeeping`] | advances the cursors of idle sessions |
@@ -24,5 +25,6 @@ pub mod housekeeping;
 pub mod observer;
 pub mod outcome_log;
 pub mod registry;
+pub(crate) mod takeover;
 
 pub use registry::{Connecting, LOST, Registry, TakeSnapshot};

@@ -1,6 +1,7 @@
 //! Effects of applied entries on this node: outcomes for its origin, closed connections, and shared messages.
 
 use banyan_consensus::ApplyObserver;
+use banyan_core::position::MessagePosition;
 use banyan_core::state::{Assigned, BatchOutcome, Closed, OriginOpened, StateSnapshot};
 use banyan_core::topic::TopicName;
 use banyan_origin::Origin;
@@ -30,6 +31,10 @@ impl ApplyObserver for Observer {
 
     fn on_closed(&self, closed: &Closed) {
         self.registry.on_closed(closed);
+    }
+
+    fn on_departed(&self, fence: u64, sent_through: Option<MessagePosition>) {
+        self.registry.on_departed(fence, sent_through);
     }
 
     fn on_assigned(&self, assigned: &Assigned, log_index: u64, log_time_us: u64) {

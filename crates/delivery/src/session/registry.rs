@@ -9,7 +9,7 @@
 //! that was applied although its client got a failure.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use banyan_broker::{Broker, Closing, Delivery, Message, Outbox};
@@ -25,6 +25,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
 use super::outcome_log::OutcomeLog;
+use super::takeover::Takeover;
 
 /// Largest number of disconnects in progress: about as many as fit into one or two batches.
 const UNDER_WAY_MAX: usize = 2_048;
@@ -69,8 +70,10 @@ struct Departures {
     waiting: BTreeMap<u64, Disconnect>,
     /// Proposed disconnects without an outcome yet.
     under_way: BTreeMap<u64, Disconnect>,
-    /// Clients with a `Connect` in progress, and how many.
-    connecting: BTreeMap<Bytes, usize>,
+    /// Clients with a `Connect` in progress: how many, and the last takeover of their session.
+    connecting: BTreeMap<Bytes, (usize, Option<Arc<Takeover>>)>,
+    /// The takeovers of these clients, by the fence of the displaced connection.
+    displaced: BTreeMap<u64, Weak<Takeover>>,
     /// Clients whose `Connect` was abandoned, and the log time after which it can no longer be applied.
     strays: BTreeMap<Bytes, u64>,
 }
@@ -100,7 +103,7 @@ impl Connecting {
 impl Drop for Connecting {
     fn drop(&mut self) {
         let mut departures = self.registry.0.departures.lock();
-        if let Some(count) = departures.connecting.get_mut(&self.client_id) {
+        if let Some((count, _)) = departures.connecting.get_mut(&self.client_id) {
             *count -= 1;
             if *count == 0 {
                 departures.connecting.remove(&self.client_id);
@@ -153,13 +156,9 @@ impl Registry {
     /// `applied_before_us`.
     #[must_use]
     pub fn connecting(&self, client_id: Bytes, applied_before_us: u64) -> Connecting {
-        *self
-            .0
-            .departures
-            .lock()
-            .connecting
-            .entry(client_id.clone())
-            .or_default() += 1;
+        let mut departures = self.0.departures.lock();
+        let (count, _) = departures.connecting.entry(client_id.clone()).or_default();
+        *count += 1;
         Connecting {
             registry: self.clone(),
             client_id,
@@ -202,10 +201,30 @@ impl Registry {
     /// As [`close_local`](Self::close_local), for a connection that may have registered since. Reports one of a lost node.
     pub fn on_closed(&self, closed: &Closed) {
         self.close_local(closed);
+        if closed.reason == CloseReason::TakenOver {
+            let departures = &mut *self.0.departures.lock();
+            if let Some((_, takeover)) = departures.connecting.get_mut(&closed.client_id) {
+                let takeover = Arc::downgrade(takeover.insert(Arc::default()));
+                departures.displaced.insert(closed.fence, takeover);
+            }
+        }
         if let (CloseReason::NodeLost, Some(report)) = (closed.reason, self.0.report_lost.get())
             && !self.0.closed_here.lock().remove(&closed.fence)
         {
             report(closed);
+        }
+    }
+
+    /// The takeover that a `Connect` of `client_id` in progress has caused, if any.
+    pub(crate) fn takeover_of(&self, client_id: &Bytes) -> Option<Arc<Takeover>> {
+        self.0.departures.lock().connecting.get(client_id)?.1.clone()
+    }
+
+    /// Passes the report of the displaced connection `fence` to its successor, if that is here.
+    pub fn on_departed(&self, fence: u64, sent_through: Option<MessagePosition>) {
+        let takeover = self.0.departures.lock().displaced.remove(&fence);
+        if let Some(takeover) = takeover.as_ref().and_then(Weak::upgrade) {
+            takeover.report(sent_through);
         }
     }
 
@@ -271,6 +290,7 @@ impl Registry {
                 }
                 _ = retry.tick() => {
                     self.0.departures.lock().waiting.append(&mut failed);
+                    self.0.departures.lock().displaced.retain(|_, takeover| takeover.strong_count() > 0);
                     self.find_strays(&take_snapshot);
                 }
             }

@@ -213,6 +213,9 @@ impl Cluster {
             });
         }
         applied.closed.iter().for_each(|closed| node.registry.on_closed(closed));
+        for (fence, sent_through) in applied.departed {
+            node.registry.on_departed(fence, sent_through);
+        }
         let mut answers = Vec::<(Question, _)>::new();
         for batch in applied.batches.into_iter().filter(|batch| batch.id.node_id == node_id) {
             let Disposition::Taken(outcomes) = batch.disposition else {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use banyan_core::command::{Command, Disconnect, Operation, Sender, SessionSubscription, StoredOptions, Subscribe};
 use banyan_core::state::Outcome;
 use banyan_core::topic::SubscriptionFilter;
-use banyan_delivery::session::LOST;
+use banyan_delivery::session::{Connecting, LOST};
 use banyan_delivery::{DeliverySettings, Driver, attach};
 use banyan_mqtt::connection::{
     Authenticated, Connection, ConnectionSettings, Effect, NewSubscription, ProposeResult, RegisterResult,
@@ -24,7 +24,7 @@ const OUTBOX_BYTES_MAX: usize = 600;
 const WRITE_BYTES_TARGET: usize = 64 * 1024;
 
 enum Asked {
-    Connect(Box<Authenticated>),
+    Connect(Box<Authenticated>, Connecting),
     Subscribe(SubscribeRequest),
     Progress,
 }
@@ -147,7 +147,8 @@ impl Link {
                     ..
                 } = &*authenticated;
                 let operation = connect(client_id.clone(), *clean_start, *session_expiry_s).into();
-                self.ask(cluster, operation, Asked::Connect(authenticated));
+                let connecting = cluster.nodes[self.node].registry.connecting(client_id.clone(), 0);
+                self.ask(cluster, operation, Asked::Connect(authenticated, connecting));
             }
             Effect::Propose { token, command } => {
                 let question = self.question(Token::Outcome(token));
@@ -208,11 +209,12 @@ impl Link {
         };
         let asked = self.asked.remove(&number).expect("one result per request");
         match (asked, outcome) {
-            (Asked::Connect(authenticated), Outcome::Connected { fence, session_present }) => {
+            (Asked::Connect(authenticated, connecting), Outcome::Connected { fence, session_present }) => {
                 self.connected(&authenticated, fence, session_present, cluster);
+                connecting.resolve();
             }
-            (Asked::Connect(_) | Asked::Subscribe(_) | Asked::Progress, _) if self.is_over => {}
-            (Asked::Connect(_), _) => {
+            (Asked::Connect(..) | Asked::Subscribe(_) | Asked::Progress, _) if self.is_over => {}
+            (Asked::Connect(..), _) => {
                 self.call(cluster, |connection, out| {
                     connection.on_registered(RegisterResult::Unavailable, 0, out);
                 });

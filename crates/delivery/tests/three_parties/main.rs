@@ -13,7 +13,7 @@
 //!   once.
 //! - Messages of a publisher arrive for the first time in its order [MQTT-4.6.0-5], and are resent in the order in
 //!   which they arrived [MQTT-4.6.0-1].
-//! - An unacknowledged message is resent with its packet identifier and DUP, and the identifier is not used for another
+//! - An unacknowledged message is resent with its packet identifier, and the identifier is not used for another
 //!   message [MQTT-4.4.0-1], [MQTT-3.3.1-1]; nothing is sent twice on a connection.
 //! - The number of unacknowledged messages never exceeds the client's Receive Maximum [MQTT-3.3.4-9].
 //! - PUBACK, PUBREC and PUBCOMP arrive in the order of the packets they answer [MQTT-4.6.0-2], [MQTT-4.6.0-3],

@@ -138,12 +138,14 @@ impl Subscriber {
         let is_it = |held: &&Held| held.name == name && held.qos == publish.qos;
         let unacknowledged = self.unacknowledged.get(&packet_id);
         if let Some(held) = unacknowledged {
-            assert!(publish.dup && is_it(&held), "{publish:?} instead of {held:?}");
+            // The report of a displaced connection may be lost, and with it the knowledge that a message of QoS 1 was sent.
+            let is_marked = publish.dup || publish.qos == QoS::AtLeastOnce;
+            assert!(is_marked && is_it(&held), "{publish:?} instead of {held:?}");
         }
         // A released QoS 2 message is never resent; at QoS 1 the acknowledgement may have been lost.
         let again = match publish.qos {
             QoS::ExactlyOnce => unacknowledged,
-            _ => self.former.get(&packet_id).filter(|held| publish.dup && is_it(held)),
+            _ => self.former.get(&packet_id).filter(is_it),
         };
         let at = match again.map(|held| held.at) {
             Some(at) => {

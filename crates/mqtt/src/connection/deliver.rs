@@ -215,9 +215,11 @@ impl Connection {
         }
     }
 
-    /// Sets DUP for the reserved `packet_id`, because a former connection may have sent its message.
-    pub fn repeat(&mut self, packet_id: u16) {
-        self.inflight.repeat(packet_id);
+    /// Notes that a former connection may have sent the message of the reserved `packet_id`. It gets DUP if that `is_certain`.
+    ///
+    /// A link gets DUP in any case. It compares the position of such a message with those that it has had.
+    pub fn repeat(&mut self, packet_id: u16, is_certain: bool) {
+        self.inflight.repeat(packet_id, is_certain || self.is_link());
     }
 
     /// Releases a reserved packet identifier whose message will not be sent. No effect if it is already sent.

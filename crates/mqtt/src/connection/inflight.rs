@@ -38,6 +38,7 @@ struct Outgoing {
     stage: Stage,
     /// It was sent on a former connection, or may have been.
     is_repeated: bool,
+    dup: bool,
 }
 
 /// A message that can be sent with its reserved packet identifier.
@@ -148,6 +149,7 @@ impl Inflight {
                     qos,
                     stage,
                     is_repeated,
+                    dup: true,
                 },
             );
             self.sent_count += usize::from(stage == Stage::Released);
@@ -195,23 +197,24 @@ impl Inflight {
                 qos,
                 stage,
                 is_repeated,
+                dup: false,
             },
         );
         Some(packet_id)
     }
 
     /// Marks a reserved message as one that a former connection may have sent.
-    pub(super) fn repeat(&mut self, packet_id: u16) {
+    pub(super) fn repeat(&mut self, packet_id: u16, dup: bool) {
         self.messages
             .entry(packet_id)
-            .and_modify(|message| message.is_repeated = true);
+            .and_modify(|message| (message.is_repeated, message.dup) = (true, dup));
     }
 
     /// Checks whether the message with this packet identifier can be sent now.
     pub(super) fn due(&self, packet_id: u16) -> Result<Due, NotDue> {
         let message = self.messages.get(&packet_id).ok_or(NotDue::Unknown)?;
         let dup = match message.stage {
-            Stage::Reserved | Stage::Restored => message.is_repeated,
+            Stage::Reserved | Stage::Restored => message.dup,
             Stage::Published | Stage::Received | Stage::Released => return Err(NotDue::Unknown),
         };
         if self.sent_count >= usize::from(self.window) {

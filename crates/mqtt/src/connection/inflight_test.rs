@@ -53,8 +53,10 @@ fn a_derived_identifier_is_replaced_while_it_is_in_flight_and_once_after_a_repet
     let mut inflight = Inflight::new(9, u16::MAX);
     let reserved = [40_000, 40_000, LOW_MAX, LOW_MAX].map(|derived| inflight.reserve_derived(derived));
     assert_eq!(reserved, [40_000, 1, LOW_MAX, 2].map(Some));
-    inflight.repeat(40_000);
-    assert!(inflight.due(40_000).unwrap().dup);
+    for dup in [true, false] {
+        inflight.repeat(40_000, dup);
+        assert_eq!(inflight.due(40_000).unwrap().dup, dup);
+    }
     inflight.published(40_000);
     assert_eq!(inflight.puback(40_000), Ok(()));
     assert_eq!(

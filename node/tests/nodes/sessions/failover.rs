@@ -30,8 +30,8 @@ fn session_resumes_on_another_node_after_kill() {
     cluster.kill(0);
     let mut subscriber = resume(cluster.mqtt(2), &session("s"), true);
     let again = subscriber.expect("a", "2");
-    assert_eq!((again.dup, again.packet_id), (true, unacknowledged.packet_id));
-    assert!(subscriber.expect("a", "3").dup);
+    assert_eq!(again.packet_id, unacknowledged.packet_id);
+    subscriber.expect("a", "3");
     let mut publisher = resume(cluster.mqtt(1), &ConnectOptions::v5("p"), false);
     publisher.put(event("a", "4"));
     subscriber.expect("a", "4");

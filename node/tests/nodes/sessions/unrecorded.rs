@@ -2,6 +2,7 @@
 
 use banyan_mqtt::packet::{Ack, Packet, Publish};
 use banyan_testing::client::{Client, ConnectOptions, SubscribeOptions};
+use banyan_testing::cluster::Cluster;
 use banyan_testing::packets::event;
 
 use super::{expect_silence, go_away, lose, next_unacknowledged, resume, session, session_once};
@@ -114,6 +115,52 @@ fn a_takeover_repeats_unrecorded_messages_under_their_identifiers() {
     assert!(!successor.expect("a", "4").dup);
     go_away(successor, &node, "d");
     assert_eq!(session_once(&node, "d", |_| true).counts.unwrap().delivered, 4);
+}
+
+/// The window of a client that does not acknowledge.
+const WINDOW: usize = 64;
+
+/// Acknowledges the next `count` messages, and returns those that have DUP.
+fn take_repeated(client: &mut Client, count: usize) -> Vec<usize> {
+    let messages = (0..count).map(|number| (number, client.expect("a", &number.to_string())));
+    Vec::from_iter(messages.filter(|(_, message)| message.dup).map(|(number, _)| number))
+}
+
+/// Shows [MQTT-3.3.1-1]; 3.1.1 [MQTT-3.3.1-1].
+#[test]
+fn after_a_takeover_only_the_messages_that_were_sent_have_dup() {
+    let cluster = Cluster::start(3, &[]);
+    let mut publisher = Client::connect_soon(cluster.mqtt(0), &ConnectOptions::v5("p"));
+    for (client_id, path) in [("same node", &[0][..]), ("other node", &[1]), ("twice", &[1, 2])] {
+        let mut device = resume(cluster.mqtt(0), &session(client_id), false);
+        device.follow("a");
+        (0..200).for_each(|number| drop(publisher.put(event("a", number.to_string()))));
+        let mut displaced = Vec::new();
+        for node in path {
+            (0..WINDOW).for_each(|_| drop(next_unacknowledged(&mut device)));
+            let successor = resume(cluster.mqtt(*node), &session(client_id), true);
+            displaced.push(std::mem::replace(&mut device, successor));
+        }
+        assert_eq!(
+            take_repeated(&mut device, 200),
+            Vec::from_iter(0..WINDOW),
+            "{client_id}"
+        );
+    }
+}
+
+#[test]
+fn after_the_loss_of_a_node_no_new_message_has_dup() {
+    let cluster = Cluster::start(3, &[]);
+    let mut device = resume(cluster.mqtt(0), &session("d"), false);
+    device.follow("a");
+    let mut publisher = Client::connect_soon(cluster.mqtt(1), &ConnectOptions::v5("p"));
+    publisher.put(event("a", "0"));
+    next_unacknowledged(&mut device);
+    cluster.kill(0);
+    (1..20).for_each(|number| drop(publisher.put(event("a", number.to_string()))));
+    let repeated = take_repeated(&mut resume(cluster.mqtt(2), &session("d"), true), 20);
+    assert!(repeated.iter().all(|number| *number == 0), "{repeated:?}");
 }
 
 #[test]
