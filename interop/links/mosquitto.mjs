@@ -85,6 +85,40 @@ for (const version of ['5', '3.1.1']) {
   )
 }
 
+await step('3,000 values do not fit into the default queue, but all arrive, and their refresh loses no event', async () => {
+  const mosquitto = await Mosquitto.create('allow_anonymous true\npersistence true')
+  const [device, here] = [await connect(mosquitto.port), await record(nodes[0].ports.mqtt, 'many/event')]
+  /** @type {(payload: string, qos: 0 | 1) => Promise<void>} */
+  async function publishValues(payload, qos) {
+    for (const topic of range(3_000)) await device.publishAsync(`many/value/${topic}`, payload, { qos, retain: true })
+  }
+  const count = async (/** @type {string} */ payload) =>
+    (await nodes[0].ctl('export many/value/#')).split('\n').filter((line) => line.includes(`"${payload}"`)).length
+  await publishValues('first', 1)
+  await nodes[0].ctl(`source set many many/# --from ${mosquitto.url}`)
+  await becomes(() => count('first'), 3_000)
+
+  // Messages of QoS 0 do not wait in the session, so only the refresh brings them.
+  await nodes[0].ctl('source pause many')
+  await eventually(async () => assert.equal((await nodes[0].get('sources/many')).connected, null))
+  await publishValues('second', 0)
+  await nodes[0].ctl('source run many')
+  let [sent, isRefreshed] = [0, false]
+  const refreshed = becomes(() => count('second'), 3_000).finally(() => (isRefreshed = true))
+  while (!isRefreshed) {
+    await device.publishAsync('many/event', String(sent++), { qos: 1 })
+    // The events alone must not fill the queue.
+    if (sent % 200 === 0) await eventually(() => assert(isRefreshed || here.count('many/event') > sent - 200))
+  }
+  await refreshed
+  await becomes(() => here.firstOf('many/event'), range(sent).map(String))
+  assert.equal((await nodes[0].get('sources/many')).gap, null)
+  await nodes[0].ctl('source delete many --yes')
+  await Promise.all([device, here.client].map((client) => client.endAsync(true)))
+  await mosquitto.stop()
+  return `${sent} events`
+})
+
 await step('an imported bridge with a password and a client certificate carries messages both ways', async () => {
   const certificate = 'openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 1'
   const signed = '-CA ca.pem -CAkey ca.key -addext basicConstraints=CA:FALSE'

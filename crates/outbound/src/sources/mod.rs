@@ -6,6 +6,7 @@
 //! | `runner` | one source: its session, its commits and its retries |
 //! | `subscribe` | its subscriptions, and what the broker grants |
 //! | `refresh` | the retained messages after an interruption |
+//! | `fetch` | those that a second connection reads, if they are many |
 //! | `old_values` | those that a source from an earlier version has had |
 //! | `convert` | from a PUBLISH of the other broker to a write |
 //! | `echoes` | the messages that came from this cluster |
@@ -18,6 +19,7 @@
 
 mod convert;
 mod echoes;
+mod fetch;
 mod old_values;
 mod refresh;
 mod runner;
@@ -107,6 +109,11 @@ impl Upstream {
             filters: settings.filters.clone(),
         };
         upstream.refuse_loops().map(|()| upstream)
+    }
+
+    /// The filters that get retained messages.
+    fn unshared_filters(&self) -> Vec<String> {
+        Vec::from_iter(self.filters.iter().filter(|text| !text.starts_with("$share/")).cloned())
     }
 
     fn refuse_loops(&self) -> Result<(), String> {

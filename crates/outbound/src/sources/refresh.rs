@@ -3,12 +3,15 @@
 //! MQTT does not mark the messages that answer a subscription. So the source first receives the queue of its session, which may repeat
 //! a payload on purpose. After its SUBSCRIBE, it leaves out one unchanged message for each topic and filter.
 //!
+//! Many values could overflow that queue, so a [second connection](super::fetch) reads them instead.
+//!
 //! A value that does not arrive is reported, and never deleted: the broker may have lost, dropped or withheld it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU64;
 use std::time::Duration;
 
+use banyan_budget::Charge;
 use banyan_core::command::{FingerprintNote, Operation, Put};
 use banyan_core::keyspace::TopicRecord;
 use banyan_core::metadata::Metadata;
@@ -30,6 +33,10 @@ const DRAINING: (Duration, Duration) = (Duration::from_millis(250), Duration::fr
 const COMPARING: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(60));
 /// Expiries that differ by less count as equal, microseconds.
 const EXPIRY_SLACK_US: u64 = 10_000_000;
+/// So many values may fill the queue of a session. Mosquitto's has room for 1,000 messages by default.
+const MANY: usize = 500;
+/// The memory for one topic during a refresh, also at a second connection, bytes.
+const TOPIC_BYTES: usize = 80;
 /// The most topics that a gap names.
 const NAMED_MAX: usize = 10;
 /// The most missing values that are handled at once. The others are reported after the next interruption.
@@ -40,6 +47,15 @@ enum Phase {
     Idle,
     Draining,
     Comparing,
+    /// A second connection reads the values.
+    Fetching,
+}
+
+/// The connection on which a retained message has arrived.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Line {
+    First,
+    Second,
 }
 
 /// An action that the runner must take.
@@ -66,6 +82,11 @@ pub(super) struct Refresh {
     is_quiet: bool,
     /// By the hash of a topic: its last fingerprint and the number of its messages since the SUBSCRIBE.
     heard: BTreeMap<u64, (Option<NonZeroU64>, usize)>,
+    /// The memory of `heard`.
+    charge: Charge,
+    /// Whether the SUBSCRIBE of the session, and the second connection, have requested the values.
+    has_subscribed: bool,
+    has_fetched: bool,
     /// The state before the present batch, and the topics that this batch writes.
     snapshot: Option<StateSnapshot>,
     written: BTreeSet<u64>,
@@ -96,6 +117,7 @@ fn fingerprint_of(operation: &Operation) -> Option<(&TopicName, Option<NonZeroU6
 impl Refresh {
     pub(super) fn new(node: NodeHandle, name: &str, filters: Vec<TopicFilter>) -> Self {
         Self {
+            charge: node.broker().budgets().memory.charge(),
             node,
             name: name.to_owned(),
             filters,
@@ -105,6 +127,8 @@ impl Refresh {
             ping: None,
             is_quiet: false,
             heard: BTreeMap::new(),
+            has_subscribed: false,
+            has_fetched: false,
             snapshot: None,
             written: BTreeSet::new(),
             notes: Vec::new(),
@@ -118,12 +142,52 @@ impl Refresh {
 
     /// Begins the wait for the queue of the session.
     pub(super) fn drain(&mut self) {
+        (self.has_subscribed, self.has_fetched) = (false, false);
         self.enter(Phase::Draining);
     }
 
     /// Records that a SUBSCRIBE has requested all retained messages.
     pub(super) fn compare(&mut self) {
+        self.has_subscribed = true;
         self.enter(Phase::Comparing);
+    }
+
+    /// Counts the memory for the topics that have arrived. Returns false if the node has none left.
+    pub(super) fn try_charge(&mut self) -> bool {
+        self.charge.try_raise(self.heard.len() * TOPIC_BYTES)
+    }
+
+    pub(super) fn is_fetching(&self) -> bool {
+        self.phase == Phase::Fetching
+    }
+
+    pub(super) const fn has_subscribed(&self) -> bool {
+        self.has_subscribed
+    }
+
+    /// Leaves the values to a second connection if they are many, and that has not been tried. Returns the number of known topics then.
+    pub(super) fn begin_fetching(&mut self) -> Result<Option<usize>, StoreError> {
+        if self.has_fetched {
+            return Ok(None);
+        }
+        let state = self.node.snapshot();
+        let (known_count, row_count) = match self.has_subscribed {
+            true => (0, self.heard.len()),
+            false => blocking::read(true, || {
+                let rows = state.changes_of(&self.filters, MessagePosition::default(), MANY, 1 << 20)?;
+                Ok::<_, StoreError>((state.source_topic_count(&self.name)?, rows.rows.len()))
+            })?,
+        };
+        if known_count.max(row_count) < MANY {
+            return Ok(None);
+        }
+        (self.phase, self.has_fetched) = (Phase::Fetching, true);
+        Ok(Some(known_count))
+    }
+
+    /// Whether the session has brought a message for the topic of `operation`, which is at least as new as a fetched one.
+    pub(super) fn has_heard(&self, operation: &Operation) -> bool {
+        fingerprint_of(operation).is_some_and(|(topic, _)| self.heard.contains_key(&xxh3_64(topic.as_bytes())))
     }
 
     fn enter(&mut self, phase: Phase) {
@@ -147,7 +211,7 @@ impl Refresh {
 
     const fn times(&self) -> Option<(Duration, Duration)> {
         match self.phase {
-            Phase::Idle => None,
+            Phase::Idle | Phase::Fetching => None,
             Phase::Draining => Some(DRAINING),
             Phase::Comparing => Some(COMPARING),
         }
@@ -197,8 +261,14 @@ impl Refresh {
     }
 
     /// Counts a message of `topic` while comparing. If it may answer the SUBSCRIBE, returns the fingerprint of the one before it since then.
-    fn hear(&mut self, topic: &TopicName, hash: u64, fingerprint: Option<NonZeroU64>) -> (bool, Option<NonZeroU64>) {
-        if self.phase != Phase::Comparing {
+    fn hear(
+        &mut self,
+        topic: &TopicName,
+        hash: u64,
+        fingerprint: Option<NonZeroU64>,
+        line: Line,
+    ) -> (bool, Option<NonZeroU64>) {
+        if !matches!(self.phase, Phase::Comparing | Phase::Fetching) {
             return (false, None);
         }
         let (last, count) = self.heard.get(&hash).copied().unwrap_or_default();
@@ -207,17 +277,24 @@ impl Refresh {
             self.progress_at = Instant::now();
         }
         let filter_count = self.filters.iter().filter(|filter| filter.matches(topic)).count();
-        (count < filter_count && fingerprint.is_some(), last)
+        let may_answer = line == Line::Second || self.phase == Phase::Comparing && count < filter_count;
+        (may_answer && fingerprint.is_some(), last)
     }
 
     /// Returns whether a retained message must be written. It would follow `index` others in its batch. `is_old`: it is among
     /// the [`OldValues`](super::old_values::OldValues).
-    pub(super) fn is_new(&mut self, operation: &Operation, index: usize, is_old: bool) -> Result<bool, StoreError> {
+    pub(super) fn is_new(
+        &mut self,
+        operation: &Operation,
+        index: usize,
+        is_old: bool,
+        line: Line,
+    ) -> Result<bool, StoreError> {
         let Some((topic, fingerprint)) = fingerprint_of(operation) else {
             return Ok(true);
         };
         let hash = xxh3_64(topic.as_bytes());
-        let (is_new, is_noted) = match self.hear(topic, hash, fingerprint) {
+        let (is_new, is_noted) = match self.hear(topic, hash, fingerprint, line) {
             (false, _) => (true, false),
             (true, last) if last.is_some() || self.written.contains(&hash) => {
                 (last != fingerprint, last == fingerprint)
@@ -282,7 +359,7 @@ impl Refresh {
             return Ok(false);
         };
         let hash = xxh3_64(topic.as_bytes());
-        self.hear(topic, hash, fingerprint);
+        self.hear(topic, hash, fingerprint, Line::First);
         let (known, record) = self.stored(topic, hash)?;
         let (is_written, record) = (
             self.written.contains(&hash),
@@ -311,6 +388,7 @@ impl Refresh {
     pub(super) async fn finish(&mut self) -> Result<Option<(String, Vec<FingerprintNote>)>, StoreError> {
         let (heard, snapshot) = (std::mem::take(&mut self.heard), self.node.snapshot());
         self.phase = Phase::Idle;
+        let _charge = std::mem::replace(&mut self.charge, self.node.broker().budgets().memory.charge());
         let soon_us = self.node.log_time_us() + EXPIRY_SLACK_US;
         let (mut next, mut names, mut notes) = (Some(MessagePosition::default()), Vec::new(), Vec::new());
         while let Some(after) = next.filter(|_| notes.len() < MISSING_MAX) {
@@ -339,8 +417,12 @@ impl Refresh {
             tokio::task::yield_now().await;
         }
         let others = (notes.len() > names.len()).then(|| format!(" and {} more", notes.len() - names.len()));
+        let advice = match heard.len() < MANY {
+            true => "if they were deleted there, delete them here",
+            false => "they were deleted there, or exceed its queue (max_queued_messages of Mosquitto)",
+        };
         let text = format!(
-            "the broker has not sent the values of {}{} again; if they were deleted there, delete them here",
+            "the broker has not sent the values of {}{} again; {advice}",
             names.join(", "),
             others.unwrap_or_default()
         );

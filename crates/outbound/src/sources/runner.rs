@@ -5,6 +5,7 @@
 //! The messages of a round are one command. From another Banyan, that command also stores the position of its last message, so apply skips a
 //! repetition.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,18 +27,21 @@ use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use super::Upstream;
 use super::convert::{Converted, Converter, dropped};
 use super::echoes::Echoes;
+use super::fetch::{self, Fetch};
 use super::old_values::OldValues;
-use super::refresh::{Refresh, Step};
+use super::refresh::{Line, Refresh, Step};
 use super::subscribe::Subscribing;
 use crate::connection::of_cluster;
 use crate::frame::{JobParts, Retries};
 use crate::link::loop_detection::plain_filters;
-use crate::link::{End, Incoming, RENEWED, SESSION_EXPIRY_S, Session};
+use crate::link::{End, Incoming, RENEWED, SESSION_EXPIRY_S, Session, Unread};
 
 /// Waits after errors. They stay short, because the queue at the other broker is often short too.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(10));
 /// A connection that has lasted so long counts as a success, also without a message.
 const STEADY_TIME: Duration = Duration::from_secs(10);
+/// The wait for the CONNACK of a second connection, after the first has ended.
+const PROBE_TIME: Duration = Duration::from_secs(2);
 /// The most fingerprints that one command removes.
 const NOTES_MAX: usize = 1_000;
 const LOST_SESSION: &str = "the broker has lost the session, with the messages that waited in it";
@@ -66,6 +70,7 @@ pub(crate) async fn run(parts: Arc<JobParts>, job: Assignment<SourceKind>) {
         subscribing: Subscribing::default(),
         old_values: OldValues::None,
         has_lost_session: false,
+        may_fetch: true,
         gap_lines: LogLimit::default(),
     };
     loop {
@@ -91,6 +96,8 @@ struct SourceRunner {
     old_values: OldValues,
     /// Whether the present connection has found its session lost.
     has_lost_session: bool,
+    /// False once a second connection may have displaced the first.
+    may_fetch: bool,
     retries: Retries,
     gap_lines: LogLimit,
 }
@@ -154,6 +161,26 @@ impl SourceRunner {
 
     async fn receive(&mut self, upstream: &Upstream, session: &mut Session) -> Result<!> {
         self.begin(upstream, session).await?;
+        let (mut fetch, second) = Fetch::new(&upstream.endpoint, session.version, upstream.unshared_filters());
+        let mut second = pin!(second);
+        let Err(error) = tokio::select! {
+            biased;
+            never = &mut second => match never {},
+            failed = self.receive_rounds(upstream, session, &mut fetch) => failed,
+        };
+        // The end of the first connection may arrive before the CONNACK that explains it.
+        if session.end.is_some() && self.refresh.is_fetching() {
+            tokio::select! {
+                biased;
+                never = second => match never {},
+                _ = timeout(PROBE_TIME, fetch.fill()) => {}
+            }
+            self.may_fetch &= !matches!(fetch.step(), Some(fetch::Step::End(Err(Unread::SameSession))));
+        }
+        Err(error)
+    }
+
+    async fn receive_rounds(&mut self, upstream: &Upstream, session: &mut Session, fetch: &mut Fetch) -> Result<!> {
         let (node, filters) = (Arc::clone(&self.job.node), plain_filters(&self.report.filters));
         let converter = Converter {
             node: &node,
@@ -168,16 +195,24 @@ impl SourceRunner {
         };
         let steady_at = Instant::now() + STEADY_TIME;
         loop {
-            let batch = self.take_batch(upstream, session, &converter)?;
+            let batch = self.take_batch(upstream, session, fetch, &converter)?;
             let is_drained = batch.is_last && batch.messages.is_empty() && batch.acks.is_empty();
             self.commit(batch, session).await?;
-            let refresh_at = self.advance_refresh(upstream, session).await?;
+            if !self.refresh.try_charge() {
+                return Err(of_cluster("the node has no memory left to compare the broker's values"));
+            }
+            self.advance_fetch(upstream, session, fetch).await?;
+            let refresh_at = self.advance_refresh(upstream, session, fetch).await?;
             session.flush().await?;
             if self.is_subscribed && Instant::now() >= steady_at {
                 self.note_success();
             }
-            if is_drained && let Ok(filled) = timeout_at(refresh_at, session.fill()).await {
-                filled?;
+            if is_drained {
+                tokio::select! {
+                    biased;
+                    filled = timeout_at(refresh_at, session.fill()) => filled.unwrap_or(Ok(()))?,
+                    () = fetch.fill() => {}
+                }
             }
         }
     }
@@ -226,8 +261,7 @@ impl SourceRunner {
 
     fn create_refresh(&mut self, upstream: &Upstream, session: &Session) -> Result<()> {
         self.report.has_fingerprints |= self.report.filters.is_empty();
-        let unshared = upstream.filters.iter().filter(|text| !text.starts_with("$share/"));
-        let filters = upstream.endpoint.renaming.filters(&Vec::from_iter(unshared.cloned()))?;
+        let filters = upstream.endpoint.renaming.filters(&upstream.unshared_filters())?;
         self.refresh = Refresh::new(Arc::clone(&self.job.node), &self.job.name, filters);
         self.old_values = match self.report.has_fingerprints {
             true => OldValues::None,
@@ -237,53 +271,105 @@ impl SourceRunner {
     }
 
     /// Takes the next step of the refresh. Returns the time of the next round.
-    async fn advance_refresh(&mut self, upstream: &Upstream, session: &mut Session) -> Result<Instant> {
+    async fn advance_refresh(&mut self, upstream: &Upstream, session: &mut Session, fetch: &Fetch) -> Result<Instant> {
         let latest = Instant::now() + REPORT_INTERVAL;
         if self.subscribing.is_pending() {
             return Ok(latest);
         }
-        let refresh = &mut self.refresh;
-        match refresh.step() {
-            None => return Ok(refresh.due().map_or(latest, |due| due.min(latest))),
+        match self.refresh.step() {
+            None => return Ok(self.refresh.due().map_or(latest, |due| due.min(latest))),
             Some(Step::Ping) => session.queue(&Packet::PingReq),
-            Some(Step::Subscribe) => {
-                refresh.compare();
-                self.subscribing
-                    .subscribe_again(session, &upstream.filters, self.old_values);
+            // Another Banyan does not queue retained messages. With 3.1.1, the subscription may have been deferred until now.
+            Some(_)
+                if self.may_fetch
+                    && session.peer.is_none()
+                    && self.is_subscribed
+                    && let Some(known_count) = self.refresh.begin_fetching().map_err(of_cluster)? =>
+            {
+                fetch.start(known_count);
             }
-            Some(Step::Finish) => {
-                if let Some((missing, notes)) = refresh.finish().await.map_err(of_cluster)? {
-                    self.note_gap(match self.has_lost_session {
-                        true => format!("{LOST_SESSION}; {missing}"),
-                        false => missing,
-                    });
-                    self.store().await?;
-                    for notes in notes.chunks(NOTES_MAX) {
-                        self.import(&[], notes.to_vec(), session.peer).await?;
-                    }
-                }
-                (self.report.has_fingerprints, self.old_values) = (true, OldValues::None);
-            }
+            Some(Step::Subscribe) => self.subscribe_again(upstream, session),
+            Some(Step::Finish) => self.finish_refresh(session).await?,
         }
         Ok(latest)
     }
 
+    async fn advance_fetch(&mut self, upstream: &Upstream, session: &mut Session, fetch: &mut Fetch) -> Result<()> {
+        match fetch.step() {
+            None => {}
+            Some(fetch::Step::Ping) => session.queue(&Packet::PingReq),
+            Some(fetch::Step::End(Ok(()))) => self.finish_refresh(session).await?,
+            Some(fetch::Step::End(Err(unread))) => {
+                let reason = match unread {
+                    Unread::Failed(reason) => upstream.endpoint.secrets.hide_in(reason),
+                    Unread::SameSession => {
+                        self.may_fetch = false;
+                        "the broker takes the client identifier from the login".to_owned()
+                    }
+                };
+                tracing::warn!(
+                    source = self.job.name,
+                    reason,
+                    "source cannot read values on a second connection"
+                );
+                match self.refresh.has_subscribed() {
+                    true => self.finish_refresh(session).await?,
+                    false => self.subscribe_again(upstream, session),
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn subscribe_again(&mut self, upstream: &Upstream, session: &mut Session) {
+        self.refresh.compare();
+        self.subscribing
+            .subscribe_again(session, &upstream.filters, self.old_values);
+    }
+
+    /// Reports the values that the broker has not sent.
+    async fn finish_refresh(&mut self, session: &Session) -> Result<()> {
+        if let Some((missing, notes)) = self.refresh.finish().await.map_err(of_cluster)? {
+            self.note_gap(match self.has_lost_session {
+                true => format!("{LOST_SESSION}; {missing}"),
+                false => missing,
+            });
+            self.store().await?;
+            for notes in notes.chunks(NOTES_MAX) {
+                self.import(&[], notes.to_vec(), session.peer).await?;
+            }
+        }
+        (self.report.has_fingerprints, self.old_values) = (true, OldValues::None);
+        Ok(())
+    }
+
     /// Converts a message that would follow `index` others in its batch. `None` if the cluster has had it.
-    fn convert(&mut self, converter: &Converter<'_>, publish: Publish, index: usize) -> Result<Option<Converted>> {
+    fn convert(
+        &mut self,
+        converter: &Converter<'_>,
+        publish: Publish,
+        index: usize,
+        line: Line,
+    ) -> Result<Option<Converted>> {
         let refresh = &mut self.refresh;
         if publish.retain || publish.qos > QoS::AtMostOnce {
             refresh.note_message();
         }
         let retained = publish.retain.then(|| publish.clone());
         Ok(match (converter.convert(publish), retained) {
+            (Converted::Message(operation, _), _) if line == Line::Second && refresh.has_heard(&operation) => None,
             (Converted::Message(operation, position), Some(retained)) => {
-                let is_old = self.old_values.include(&retained);
-                let is_new = refresh.is_new(&operation, index, is_old).map_err(of_cluster)?;
+                let is_old = match line {
+                    Line::First => self.old_values.include(&retained),
+                    Line::Second => self.old_values != OldValues::None,
+                };
+                let is_new = refresh.is_new(&operation, index, is_old, line).map_err(of_cluster)?;
                 is_new.then_some(Converted::Message(operation, position))
             }
             // Between Banyans, the timestamps decide.
             (found @ Converted::Echo(_), Some(echo)) if converter.peer.is_none() => {
                 match converter.convert_echo(echo) {
+                    Some(operation) if line == Line::Second && refresh.has_heard(&operation) => None,
                     Some(operation) if refresh.is_echo_needed(&operation, index).map_err(of_cluster)? => {
                         Some(Converted::Message(operation, None))
                     }
@@ -302,6 +388,7 @@ impl SourceRunner {
         &mut self,
         upstream: &Upstream,
         session: &mut Session,
+        fetch: &mut Fetch,
         converter: &Converter<'_>,
     ) -> Result<ReceivedBatch> {
         let mut batch = ReceivedBatch::default();
@@ -310,7 +397,11 @@ impl SourceRunner {
             if batch.bytes >= BATCH_BYTES_MAX {
                 break;
             }
-            let (converted, qos, packet_id) = match session.take()? {
+            let (incoming, line) = match fetch.take() {
+                None => (session.take()?, Line::First),
+                value => (value, Line::Second),
+            };
+            let (converted, qos, packet_id) = match incoming {
                 None => {
                     batch.is_last = true;
                     break;
@@ -323,7 +414,11 @@ impl SourceRunner {
                 }) => (Some(Converted::Dropped(dropped(&topic, reason))), qos, packet_id),
                 Some(Incoming::Packet(Packet::Publish(publish))) => {
                     let (qos, packet_id) = (publish.qos, publish.packet_id);
-                    (self.convert(converter, *publish, batch.messages.len())?, qos, packet_id)
+                    (
+                        self.convert(converter, *publish, batch.messages.len(), line)?,
+                        qos,
+                        packet_id,
+                    )
                 }
                 // The PUBREC may be that of an earlier connection, or of the client whose session the source has inherited.
                 Some(Incoming::Packet(Packet::PubRel(release))) => {
@@ -348,6 +443,7 @@ impl SourceRunner {
                     continue;
                 }
                 Some(Incoming::Packet(Packet::PingResp)) => {
+                    fetch.note_pong();
                     // The broker may still refuse the subscription that follows.
                     if !self.refresh.note_pong() {
                         self.note_success();

@@ -9,6 +9,7 @@ use banyan_api::source::SourceSettings;
 use banyan_core::command::{JobChange, Quota, SetQuota};
 use banyan_core::keyspace::job::SourceOffset;
 use banyan_core::metadata::Metadata;
+use banyan_core::topic::TopicName;
 use banyan_mqtt::packet::{ConnAck, Publish, SubAck};
 use banyan_mqtt::{Packet, ProtocolVersion, QoS, ReasonCode};
 use banyan_service::jobs::encode;
@@ -334,4 +335,83 @@ async fn a_packet_has_at_most_8_filters_and_a_smaller_grant_is_reported() {
     for _ in 0..2 {
         assert_matches!(script.next().await, Some(Packet::Unsubscribe(packet)) if packet.filters.len() == 8);
     }
+}
+
+/// A source that has had 500 values, and has just connected again.
+async fn reconnected_with_many_values() -> (Arc<Cluster>, Arc<Node>, FakeBroker, Script) {
+    let (cluster, node, mut broker) = source();
+    let mut script = subscribed(&cluster, &mut broker).await;
+    for number in 1..=500 {
+        script.send(&value(number, &format!("t/{number}"), 1)).await;
+        assert_eq!(script.next().await, Some(Packet::PubAck(ack(number))));
+    }
+    drop(script);
+    let script = broker.accept(with_session(true)).await;
+    (cluster, node, broker, script)
+}
+
+/// Runs `other`, and meanwhile expects only pings from the source.
+async fn beside<T>(script: &mut Script, other: impl Future<Output = T>) -> T {
+    tokio::select! {
+        packet = script.next() => panic!("{packet:?}"),
+        result = other => result,
+    }
+}
+
+fn payload_bytes(cluster: &Cluster, topic: &str) -> Option<usize> {
+    let record = cluster.snapshot().get(&TopicName::parse(topic).unwrap()).unwrap();
+    record.map(|record| record.payload_bytes().len())
+}
+
+#[tokio::test(start_paused = true)]
+async fn many_values_are_read_on_a_second_connection_and_replace_no_newer_one() {
+    let (cluster, _node, mut broker, mut first) = reconnected_with_many_values().await;
+    let mut second = beside(&mut first, async {
+        let probe = broker.accept(with_session(false)).await;
+        let second = broker.accept(with_session(false)).await;
+        assert_eq!((probe.connect.clean_start, second.connect.clean_start), (false, true));
+        second
+    })
+    .await;
+    assert_ne!(second.connect.client_id, first.connect.client_id);
+    first.send(&value(1, "t/1", 3)).await;
+    assert_eq!(first.next().await, Some(Packet::PubAck(ack(1))));
+
+    let answer = async {
+        // The first answer is cut short, and the third brings nothing new.
+        for last in [300, 501, 501] {
+            assert_matches!(second.next().await, Some(Packet::Subscribe(one)) if one.filters[0].qos == QoS::AtMostOnce);
+            for number in 1..=last {
+                let Packet::Publish(mut publish) = value(number, &format!("t/{number}"), 2) else {
+                    unreachable!()
+                };
+                (publish.qos, publish.packet_id) = (QoS::AtMostOnce, None);
+                second.send(&Packet::Publish(publish)).await;
+            }
+        }
+        assert_matches!(second.next().await, Some(Packet::Disconnect(_)));
+        cluster
+            .await_report::<SourceKind>(|_| payload_bytes(&cluster, "t/501").is_some())
+            .await
+    };
+    assert_eq!(beside(&mut first, answer).await.progress.gap, None);
+    let sizes = ["t/1", "t/2", "t/500"].map(|topic| payload_bytes(&cluster, topic));
+    assert_eq!(sizes, [Some(3), Some(2), Some(2)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_second_connection_never_erases_the_session_of_the_source() {
+    let (_cluster, _node, mut broker, mut first) = reconnected_with_many_values().await;
+    // This broker takes the identifier from the user name.
+    let mut probe = beside(&mut first, broker.next()).await;
+    assert!(!probe.connect.clean_start);
+    drop(first);
+    probe.send(&Packet::ConnAck(Box::new(with_session(true)))).await;
+
+    let mut again = broker.accept(with_session(true)).await;
+    assert_eq!(
+        (&*again.connect.client_id, again.connect.clean_start),
+        (&b"link"[..], false)
+    );
+    assert_matches!(again.next().await, Some(Packet::Subscribe(_)));
 }

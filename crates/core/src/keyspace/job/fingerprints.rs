@@ -29,6 +29,10 @@ pub(crate) fn bucket_keys(name: &str) -> impl Iterator<Item = Bytes> {
     (0..BUCKET_COUNT).map(|bucket| bucket_key(name, bucket))
 }
 
+pub(crate) const fn count(bucket: &[u8]) -> usize {
+    bucket.len() / ENTRY_BYTES
+}
+
 pub(crate) fn find(bucket: &[u8], topic: u64) -> Option<NonZeroU64> {
     let mut entries = bucket.as_chunks::<ENTRY_BYTES>().0.iter();
     let fingerprint = entries.find_map(|entry| entry.strip_prefix(&topic.to_be_bytes()))?;

@@ -133,6 +133,15 @@ impl StateSnapshot {
         Ok(bucket.and_then(|bucket| fingerprints::find(&bucket, topic)))
     }
 
+    /// The number of topics for which the source `name` has a fingerprint.
+    ///
+    /// # Errors
+    /// The store cannot be read.
+    pub fn source_topic_count(&self, name: &str) -> Result<usize, StoreError> {
+        let count_of = |key: Bytes| Ok(self.store.get(&key)?.map_or(0, |bucket| fingerprints::count(&bucket)));
+        fingerprints::bucket_keys(name).map(count_of).sum()
+    }
+
     /// The secret of the source `name`.
     ///
     /// # Errors
