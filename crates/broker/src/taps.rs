@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use banyan_budget::JobBuffer;
 use banyan_consensus::changes::ChangeBatch;
 use banyan_core::command::Event;
 use banyan_core::topic::{FilterTrie, TopicFilter, TopicName};
@@ -40,6 +41,8 @@ struct TapQueue {
     counted: u64,
     messages: Vec<Arc<Message>>,
     bytes: usize,
+    /// For the tap of a sink.
+    buffer: Option<JobBuffer>,
     filled: Arc<Notify>,
 }
 
@@ -71,8 +74,13 @@ impl Inner {
             queue.counts.seen += 1;
             if queue.counts.kept < queue.kept_max && queue.bytes < queue.bytes_max {
                 let message = made.get_or_insert_with(|| Arc::new(make().detach()));
-                queue.counts.kept += 1;
-                queue.bytes += message.bytes();
+                let bytes = queue.bytes + message.bytes();
+                match &mut queue.buffer {
+                    Some(buffer) if bytes > buffer.room() => return,
+                    Some(buffer) => buffer.set(bytes),
+                    None => {}
+                }
+                (queue.counts.kept, queue.bytes) = (queue.counts.kept + 1, bytes);
                 queue.messages.push(Arc::clone(message));
                 queue.filled.notify_one();
             }
@@ -93,13 +101,14 @@ impl Taps {
         self.add(filters, queue)
     }
 
-    /// Opens a tap for the events that are not in the log. It keeps all of them until `bytes_max` are unread.
+    /// Opens a tap for the events that are not in the log. It keeps all of them until `bytes_max` are unread, or `buffer` is full.
     #[must_use]
-    pub fn open_unlogged(&self, filters: &[TopicFilter], bytes_max: usize) -> Tap {
+    pub fn open_unlogged(&self, filters: &[TopicFilter], bytes_max: usize, buffer: JobBuffer) -> Tap {
         let queue = TapQueue {
             after_revision: u64::MAX,
             kept_max: u64::MAX,
             bytes_max,
+            buffer: Some(buffer),
             ..TapQueue::default()
         };
         self.add(filters, queue)
@@ -169,6 +178,7 @@ impl Tap {
             return (Vec::new(), None);
         };
         queue.bytes = 0;
+        queue.buffer.iter_mut().for_each(|buffer| buffer.set(0));
         let counts = ends_period.then(|| std::mem::take(&mut queue.counts));
         (std::mem::take(&mut queue.messages), counts)
     }

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `memory` | the [`Memory`] of the node: its parts, and the pressure by which they give way |
 //! | `bytes` | a [`Budget`] of bytes |
+//! | `jobs` | the [`JobMemory`] of sinks, sources and sync jobs |
 //! | `queue` | the order in which waiting clients are served |
 //! | `permit_pool` | a [`PermitPool`] for streams, which do not wait |
 //! | `semaphore` | a [`FairSemaphore`] for work that takes long or needs much memory |
@@ -20,6 +21,7 @@
 
 mod bytes;
 mod conditions;
+mod jobs;
 mod leases;
 mod memory;
 mod pace;
@@ -36,6 +38,7 @@ use banyan_runtime::processors;
 
 pub use self::bytes::{Budget, Reservation, SMALL_BYTES_MAX, TINY_BYTES_MAX, Waiting};
 pub use self::conditions::{ConditionError, Conditions};
+pub use self::jobs::{JOB_RETRY_TIME, JobBuffer, JobMemory};
 pub use self::leases::{Claim, Leases};
 pub use self::memory::{Charge, FULL_PERCENT, Memory, MemoryUsage, ORDINARY_PAUSE, Part, Pressure};
 pub use self::pace::TransferPace;

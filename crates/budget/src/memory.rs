@@ -10,7 +10,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use strum::{VariantArray, VariantNames};
 
-use crate::Budget;
+use crate::{Budget, JobMemory};
 
 /// The share of the limit from which a node admits no further connections, subscriptions and streams, percent.
 pub const FULL_PERCENT: u64 = 95;
@@ -49,10 +49,12 @@ pub enum Part {
     Tables,
     /// The sessions of the cluster, with their subscriptions.
     Sessions,
-    /// Users and tokens.
+    /// Users and tokens, and the cached checks of logins.
     Users,
     /// The connections of this node, and the data that waits for them or from them.
     Connections,
+    /// The messages and documents that sinks, sources and sync jobs hold.
+    Jobs,
     /// The changes and caches of indexes.
     Views,
     /// The paths that queries use.
@@ -80,7 +82,7 @@ impl Part {
 /// The memory of a node at one moment.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct MemoryUsage {
-    /// The setting `memory_bytes`.
+    /// The setting `memory_bytes`, or the present limit of the control group.
     pub limit_bytes: u64,
     /// The resident memory of the node and its function processes. Without a process, the sum of the parts.
     pub used_bytes: u64,
@@ -126,6 +128,7 @@ struct State {
     usage: MemoryUsage,
     pressure: Pressure,
     budgets: Vec<Budget>,
+    jobs: JobMemory,
     /// The sum of all charges.
     charged_bytes: u64,
     /// What was admitted since the last measurement. Clients can take much between two of them.
@@ -182,6 +185,7 @@ impl Default for Memory {
             usage,
             pressure: Pressure::None,
             budgets: Vec::new(),
+            jobs: JobMemory::default(),
             charged_bytes: 0,
             admitted_bytes: 0,
         })))
@@ -192,6 +196,12 @@ impl Memory {
     /// Counts `budget` among the [connections](Part::Connections), and lets it shrink under pressure.
     pub fn adopt(&self, budget: &Budget) {
         self.0.lock().budgets.push(budget.clone());
+    }
+
+    /// The budget of jobs, which shrinks under pressure too.
+    #[must_use]
+    pub fn jobs(&self) -> JobMemory {
+        self.0.lock().jobs.clone()
     }
 
     /// Whether a client may add something of `bytes` that the node cannot give up later. If so, they count until the next measurement.
@@ -230,6 +240,7 @@ impl Memory {
             BUDGET_SHARE
         };
         let bytes_max = usize::try_from(BUDGET_BYTES_MIN.max(usage.limit_bytes / share)).unwrap_or(usize::MAX);
+        self.jobs().restrict(bytes_max);
         for budget in budgets {
             budget.restrict(bytes_max);
         }

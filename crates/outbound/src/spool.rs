@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use axum::body::Body;
 use banyan_api::problem::ProblemKind;
+use banyan_budget::{JobBuffer, JobMemory};
 use banyan_couch::Scanner;
 use banyan_service::jobs::local_node::LocalNode;
 use flate2::write::MultiGzDecoder;
@@ -97,6 +98,8 @@ pub struct Spool {
     file_bytes: u64,
     /// The bytes after those of the file.
     memory: Vec<u8>,
+    /// For the spool of a job.
+    budget: Option<(JobMemory, JobBuffer)>,
 }
 
 impl Spool {
@@ -107,12 +110,24 @@ impl Spool {
             file: None,
             file_bytes: 0,
             memory: Vec::new(),
+            budget: None,
         }
+    }
+
+    /// Keeps only as much in memory as `budget` has room for.
+    pub(crate) fn within(mut self, budget: JobMemory) -> Self {
+        let buffer = budget.buffer();
+        self.budget = Some((budget, buffer));
+        self
     }
 
     /// An empty spool with the same limits.
     pub fn sibling(&self) -> Self {
-        Self::new(self.overflow.clone())
+        let spool = Self::new(self.overflow.clone());
+        match &self.budget {
+            Some((budget, _)) => spool.within(budget.clone()),
+            None => spool,
+        }
     }
 
     /// Appends `body`, which has the content `encoding`.
@@ -154,7 +169,9 @@ impl Spool {
 
     /// Appends `bytes`.
     pub fn append(&mut self, bytes: &[u8]) -> Result<()> {
-        if self.memory.len() + bytes.len() > MEMORY_BYTES_MAX {
+        // The vector grows by doubling.
+        let room = self.budget.as_ref().map_or(usize::MAX, |(_, buffer)| buffer.room() / 2);
+        if self.memory.len() + bytes.len() > MEMORY_BYTES_MAX.min(room) {
             let folder = self.overflow.clone()?;
             let file = match &mut self.file {
                 Some(file) => file,
@@ -168,8 +185,12 @@ impl Spool {
             file.write_all(&self.memory)?;
             self.file_bytes += self.memory.len() as u64;
             self.memory.clear();
+            self.memory.shrink_to(room);
         }
         self.memory.extend_from_slice(bytes);
+        if let Some((_, buffer)) = &mut self.budget {
+            buffer.set(self.memory.capacity());
+        }
         Ok(())
     }
 

@@ -130,6 +130,14 @@ impl PasswordCache {
         }
     }
 
+    /// Its approximate memory, bytes.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        let known = self.known.lock();
+        // The nodes of a tree are half full at worst.
+        2 * CHECK_BYTES * (known.right.len() + known.wrong.len()) + size_of_val(&*known.order)
+    }
+
     /// A cache keeps its first key.
     pub(crate) fn set_key(&self, key: PasswordKey) {
         self.key.get_or_init(|| key);

@@ -259,6 +259,7 @@ impl Service {
             &views,
             objects.columns(),
             &alerts,
+            &authenticator,
         );
         let parts = Parts {
             writer: Writer::new(layers),

@@ -167,7 +167,7 @@ impl Side {
     }
 
     pub(super) fn spool(&self) -> Spool {
-        Spool::new(Ok(Folder::of(&*self.parts.node)))
+        Spool::new(Ok(Folder::of(&*self.parts.node))).within(self.parts.node.job_memory())
     }
 
     async fn exchange(&self, method: Method, rest: &str, body: Spool) -> Result<Spool> {

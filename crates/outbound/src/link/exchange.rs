@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_api::link::LinkWill;
+use banyan_budget::JobMemory;
 use banyan_core::metadata::Metadata;
 use banyan_mqtt::packet::{Ack, ConnAck, Publish, UnsubAck, Unsubscribe};
 use banyan_mqtt::{Packet, ProtocolVersion, QoS, codec};
@@ -71,9 +72,9 @@ pub(crate) fn window_of(version: ProtocolVersion, ack: &ConnAck) -> u16 {
 }
 
 impl Exchange {
-    pub(super) fn new(plan: Plan, version: ProtocolVersion, ack: &ConnAck) -> Self {
+    pub(super) fn new(plan: Plan, version: ProtocolVersion, ack: &ConnAck, memory: JobMemory) -> Self {
         let keep_alive_s = ack.server_keep_alive_s.filter(|seconds| *seconds > 0);
-        let mut inboxes = Inboxes::default();
+        let mut inboxes = Inboxes::new(memory);
         inboxes.adopt(&plan, &[]);
         Self {
             version,
@@ -285,7 +286,7 @@ impl Exchange {
         let mut packet = match incoming {
             Incoming::Packet(packet) if !matches!(packet, Packet::Publish(_)) => packet,
             message => {
-                self.inboxes.put(message);
+                self.inboxes.put(message, self.requests.publish_count > 0);
                 let sources = self.members.values_mut().filter(is_source);
                 sources.for_each(|source| source.wake.notify_one());
                 return Ok(());

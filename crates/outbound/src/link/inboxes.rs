@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use banyan_budget::{JobBuffer, JobMemory};
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_mqtt::{Packet, QoS};
 use banyan_service::jobs::links::LinkName;
@@ -15,7 +16,7 @@ use super::loop_detection::plain_filters;
 use super::plan::Plan;
 use super::wire::Incoming;
 
-/// The messages that are held for one source, bytes.
+/// The messages that are held for one source if the budget of jobs has room, bytes.
 const HELD_BYTES_MAX: usize = 4 << 20;
 /// The memory of a message apart from its topic, properties and payload, bytes.
 const MESSAGE_BYTES: usize = 512;
@@ -32,13 +33,12 @@ struct Held {
     at: Instant,
 }
 
-#[derive(Default)]
 struct Inbox {
     filters: Vec<TopicFilter>,
     waiting: VecDeque<Held>,
     /// The messages that the source has taken, and not acknowledged.
     taken: VecDeque<Held>,
-    bytes: usize,
+    buffer: JobBuffer,
     /// Whether a message was discarded. So are all later ones, which keeps the order.
     has_missed: bool,
     /// When the source has last taken a message; `None` while it does not use the connection.
@@ -47,6 +47,7 @@ struct Inbox {
 
 #[derive(Default)]
 pub(super) struct Inboxes {
+    memory: JobMemory,
     inboxes: BTreeMap<LinkName, Inbox>,
     /// The number of messages that have arrived.
     pub(super) count: u64,
@@ -83,11 +84,30 @@ impl Held {
     }
 }
 
+impl Inbox {
+    fn bytes_max(&self) -> usize {
+        HELD_BYTES_MAX.min(self.buffer.room())
+    }
+
+    fn release(&mut self, held: &Held) {
+        self.buffer.set(self.buffer.bytes() - held.bytes);
+    }
+}
+
 impl Inboxes {
+    pub(super) fn new(memory: JobMemory) -> Self {
+        Self {
+            memory,
+            ..Self::default()
+        }
+    }
+
     pub(super) fn adopt(&mut self, plan: &Plan, abandoned: &[String]) {
         let has_left = |name: &LinkName| !plan.members.contains(name);
         for name in Vec::from_iter(self.inboxes.keys().filter(|name| has_left(name)).cloned()) {
-            let inbox = self.inboxes.remove(&name).unwrap_or_default();
+            let Some(inbox) = self.inboxes.remove(&name) else {
+                continue;
+            };
             if plan.sources.contains_key(&name) {
                 self.has_missed = true;
             } else {
@@ -104,8 +124,12 @@ impl Inboxes {
                 true => &mut self.foreign,
                 false => {
                     let new = Inbox {
+                        filters: Vec::new(),
+                        waiting: VecDeque::new(),
+                        taken: VecDeque::new(),
+                        buffer: self.memory.buffer(),
                         has_missed: self.has_missed,
-                        ..Inbox::default()
+                        active_at: None,
                     };
                     &mut self.inboxes.entry(name.clone()).or_insert(new).filters
                 }
@@ -131,11 +155,19 @@ impl Inboxes {
             inbox.active_at = is_active.then(Instant::now);
             inbox.taken.append(&mut inbox.waiting);
             inbox.waiting = std::mem::take(&mut inbox.taken);
+            // A source that is away must not hold the memory for large messages.
+            while !is_active
+                && inbox.buffer.bytes() > inbox.buffer.room()
+                && let Some(held) = inbox.waiting.pop_back()
+            {
+                inbox.release(&held);
+                inbox.has_missed = true;
+            }
         }
     }
 
-    /// Takes a PUBLISH of the broker.
-    pub(super) fn put(&mut self, message: Incoming) {
+    /// Takes a PUBLISH of the broker. `is_urgent`: a link waits for an answer.
+    pub(super) fn put(&mut self, message: Incoming, is_urgent: bool) {
         let (topic, packet_id, bytes) = match &message {
             Incoming::Packet(Packet::Publish(publish)) => (
                 publish.topic.clone(),
@@ -179,9 +211,14 @@ impl Inboxes {
                 // As for a client that is not connected.
                 continue;
             }
-            inbox.has_missed |= inbox.bytes >= HELD_BYTES_MAX;
+            let bytes = inbox.buffer.bytes() + held.bytes;
+            // For a source that is reading, the connection waits instead, unless other links need it.
+            inbox.has_missed |= match inbox.active_at {
+                Some(at) => at.elapsed() >= PATIENCE && is_urgent && inbox.buffer.bytes() >= inbox.bytes_max(),
+                None => inbox.buffer.bytes() >= HELD_BYTES_MAX || bytes > inbox.buffer.room(),
+            };
             if !inbox.has_missed {
-                inbox.bytes += held.bytes;
+                inbox.buffer.set(bytes);
                 inbox.waiting.push_back(held.clone());
             }
         }
@@ -200,11 +237,11 @@ impl Inboxes {
                     return Some(message);
                 }
                 Some(message) => {
-                    inbox.bytes -= held.bytes;
+                    inbox.release(&held);
                     return Some(message);
                 }
                 None => {
-                    inbox.bytes -= held.bytes;
+                    inbox.release(&held);
                     self.give_up(&held);
                 }
             }
@@ -220,7 +257,7 @@ impl Inboxes {
         let Some(held) = at.and_then(|at| inbox.taken.remove(at)) else {
             return false;
         };
-        inbox.bytes -= held.bytes;
+        inbox.release(&held);
         self.settle(packet_id)
     }
 
@@ -247,14 +284,17 @@ impl Inboxes {
 
     /// Whether a source has acknowledged all that is held, and gets its further messages only on a new connection.
     pub(super) fn need_new_connection(&self) -> bool {
-        let is_due = |inbox: &Inbox| inbox.has_missed && inbox.bytes == 0 && inbox.active_at.is_some();
+        let is_due = |inbox: &Inbox| inbox.has_missed && inbox.buffer.bytes() == 0 && inbox.active_at.is_some();
         self.inboxes.values().any(is_due)
     }
 
     /// Whether reading must wait for a source. `is_urgent`: a link waits for an answer.
     pub(super) fn are_full(&self, is_urgent: bool) -> bool {
         let is_worth_waiting = |at: Instant| !is_urgent || at.elapsed() < PATIENCE;
-        let mut full = self.inboxes.values().filter(|inbox| inbox.bytes >= HELD_BYTES_MAX);
+        let mut full = self
+            .inboxes
+            .values()
+            .filter(|inbox| inbox.buffer.bytes() >= inbox.bytes_max());
         full.any(|inbox| !inbox.has_missed && inbox.active_at.is_some_and(is_worth_waiting))
     }
 }

@@ -94,12 +94,12 @@ impl Endpoint {
 
     async fn greet(&self, terms: &Terms, form: Form) -> Result<Greeting, String> {
         self.identifier.await_turn().await;
-        let stream = self.open(terms).await.map_err(explain)?;
+        let stream = self.open(terms.alpn.as_deref()).await.map_err(explain)?;
         let connect = self.connect_packet(terms, form);
         let former = self.own_connection(connect.version).await;
         self.identifier.await_turn().await;
         self.identifier.note_connect();
-        let greeting = Wire::greet(stream, connect).await;
+        let greeting = Wire::greet(stream, connect, &self.node.job_memory()).await;
         self.identifier.note_connect();
         match greeting {
             Greeting::Accepted(wire) => self.refuse_own_cluster(wire, former).await.map(Greeting::Accepted),
@@ -107,8 +107,8 @@ impl Endpoint {
         }
     }
 
-    async fn open(&self, terms: &Terms) -> Result<BoxStream, ConnectError> {
-        let tls = self.tls()?.map(|tls| tls.offering(terms.alpn.as_deref()));
+    pub(super) async fn open(&self, alpn: Option<&str>) -> Result<BoxStream, ConnectError> {
+        let tls = self.tls()?.map(|tls| tls.offering(alpn));
         let secure = async |stream| match &tls {
             Some(tls) => tls.secure(stream).await.map(BoxStream::new),
             None => Ok(stream),

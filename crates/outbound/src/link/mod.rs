@@ -7,6 +7,7 @@
 //! | `plan` | the connection that such links need together |
 //! | `login` | the forms of CONNECT |
 //! | `trial` | the short connections of requests |
+//! | `retained` | the second connection that reads many retained messages |
 //! | `session` | one link's handle on a connection, and the task of the connection |
 //! | `exchange` | orders the packets of the links, and routes the answers |
 //! | `inboxes` | the messages that wait for a source |
@@ -30,6 +31,7 @@ pub(crate) mod marks;
 mod plan;
 mod registry;
 mod requests;
+mod retained;
 mod session;
 mod topics;
 mod trial;
@@ -50,6 +52,7 @@ pub(crate) use self::exchange::{RENEWED, window_of};
 pub(crate) use self::login::SESSION_EXPIRY_S;
 pub use self::registry::Connections;
 use self::registry::Identifier;
+pub(crate) use self::retained::{Part, Unread};
 pub(crate) use self::session::Session;
 pub(crate) use self::topics::Renaming;
 pub(crate) use self::wire::{End, Incoming, explained};

@@ -218,7 +218,7 @@ impl Endpoint {
             memory.abandoned.clear();
             memory.sources.clear();
         }
-        let mut exchange = Exchange::new(plan.clone(), wire.version(), &wire.ack);
+        let mut exchange = Exchange::new(plan.clone(), wire.version(), &wire.ack, self.node.job_memory());
         plan.terms
             .will
             .iter()

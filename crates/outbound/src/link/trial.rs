@@ -58,7 +58,7 @@ impl Endpoint {
     /// Opens a connection that no runner joins.
     async fn connect_alone(&self, plan: Plan) -> Result<Session, String> {
         let wire = self.log_in(&plan.terms).await?;
-        let shared = Shared::new(Exchange::new(plan, wire.version(), &wire.ack));
+        let shared = Shared::new(Exchange::new(plan, wire.version(), &wire.ack, self.node.job_memory()));
         Ok(Connection::start(wire, shared, &self.link.name, std::future::pending()).1)
     }
 

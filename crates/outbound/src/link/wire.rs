@@ -4,6 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use banyan_api::link::Displacement;
+use banyan_budget::{JOB_RETRY_TIME, JobBuffer, JobMemory};
 use banyan_core::limits::PACKET_BYTES_LIMIT;
 use banyan_mqtt::codec::{self, DecodeLimits, READ_BYTES};
 use banyan_mqtt::packet::{ConnAck, Connect, Disconnect};
@@ -11,12 +12,14 @@ use banyan_mqtt::{Packet, ProtocolVersion, QoS, ReasonCode};
 use banyan_runtime::net::BoxStream;
 use bytes::{Buf, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::connection::excerpt;
 
 /// Time for CONNACK. A broker may hold a CONNECT while it elects a leader.
 const CONNACK_TIME: Duration = Duration::from_secs(20);
+/// The size of one read. A larger packet needs room in the budget of jobs.
+const LARGE_BYTES: usize = 4 * READ_BYTES;
 /// The packet type of PUBLISH (§2.1.2).
 const PUBLISH: u8 = 3;
 
@@ -32,6 +35,8 @@ pub(super) struct Wire {
 /// The bytes that the broker has sent.
 pub(super) struct Input {
     bytes: BytesMut,
+    /// Counts a large packet before it is read.
+    buffer: JobBuffer,
     /// The rest of a packet that is too large, bytes.
     discarding: usize,
     version: ProtocolVersion,
@@ -119,11 +124,12 @@ fn head_of_publish(input: &[u8]) -> Option<(&[u8], Option<u16>)> {
 }
 
 impl Wire {
-    pub(super) async fn greet(stream: BoxStream, connect: Connect) -> Greeting {
+    pub(super) async fn greet(stream: BoxStream, connect: Connect, memory: &JobMemory) -> Greeting {
         let mut wire = Box::new(Self {
             stream,
             input: Input {
                 bytes: BytesMut::new(),
+                buffer: memory.buffer(),
                 discarding: 0,
                 version: connect.version,
             },
@@ -163,7 +169,7 @@ impl Wire {
         }
     }
 
-    async fn send(&mut self, packet: &Packet) -> io::Result<()> {
+    pub(super) async fn send(&mut self, packet: &Packet) -> io::Result<()> {
         let mut bytes = BytesMut::new();
         codec::encode(packet, self.version(), &mut bytes);
         self.stream.write_all(&bytes).await?;
@@ -180,7 +186,17 @@ impl Wire {
 impl Input {
     /// Waits for further bytes. It can be cancelled.
     pub(super) async fn fill(&mut self, stream: &mut (impl AsyncRead + Unpin)) -> Result<(), Ending> {
-        self.bytes.reserve(4 * READ_BYTES);
+        let announced = codec::announced_len(&self.bytes).filter(|_| self.discarding == 0);
+        match announced.filter(|length| (LARGE_BYTES..=PACKET_BYTES_LIMIT as usize).contains(length)) {
+            Some(length) if length > self.bytes.len() => {
+                // A source also encodes the message for the log.
+                while !self.buffer.try_set(2 * length) {
+                    sleep(JOB_RETRY_TIME).await;
+                }
+                self.bytes.reserve(length - self.bytes.len());
+            }
+            _ => self.bytes.reserve(LARGE_BYTES),
+        }
         match stream.read_buf(&mut self.bytes).await? {
             0 => Err(Ending {
                 end: Some(End::Closed),
@@ -225,8 +241,20 @@ impl Input {
         let limits = DecodeLimits {
             packet_bytes_max: PACKET_BYTES_LIMIT,
         };
-        let before = self.bytes.len();
-        match codec::decode_tolerantly(&mut self.bytes, self.version, &limits) {
+        let is_complete = (1..=self.bytes.len()).contains(&length);
+        // A message that is held must keep only its own bytes alive.
+        let mut packet = match is_complete {
+            true if length < LARGE_BYTES => BytesMut::from(&self.bytes.split_to(length)[..]),
+            true => {
+                let rest = BytesMut::from(&self.bytes.split_off(length)[..]);
+                self.buffer.set(0);
+                std::mem::replace(&mut self.bytes, rest)
+            }
+            false => BytesMut::new(),
+        };
+        let bytes = if is_complete { &mut packet } else { &mut self.bytes };
+        let decoded = codec::decode_tolerantly(bytes, self.version, &limits);
+        match decoded {
             Ok(Some(Packet::Disconnect(disconnect))) => {
                 let reason = explained(disconnect.reason, disconnect.reason_string.as_deref());
                 let reference = disconnect.server_reference.as_deref().map(excerpt);
@@ -240,7 +268,7 @@ impl Input {
                 })
             }
             Ok(packet) => Ok(packet.map(Incoming::Packet)),
-            Err(error) => match head.filter(|_| self.bytes.len() + length == before) {
+            Err(error) => match head.filter(|_| is_complete && packet.is_empty()) {
                 Some((topic, packet_id)) => Ok(Some(Incoming::Unreadable {
                     topic: excerpt(&String::from_utf8_lossy(&topic)),
                     qos,

@@ -7,14 +7,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use banyan_api::sink::{GapReason, SinkGap, SinkMode, SinkProgress};
+use banyan_budget::{JOB_RETRY_TIME, JobBuffer};
 use banyan_core::planted::{Bug, planted};
 use banyan_core::state::StateSnapshot;
 use banyan_runtime::backoff::Backoff;
 use banyan_runtime::blocking;
 use banyan_runtime::log_limit::LogLimit;
 use banyan_service::jobs::sinks::{
-    Attempt, BATCH_ITEMS_MAX, Batch, Content, Item, ItemKey, ItemReader, REPORT_INTERVAL, Reporter, Secrets,
-    SinkDefinition, SinkKind, SinkOffset, unlogged_events,
+    Attempt, BATCH_BYTES_MAX, BATCH_ITEMS_MAX, Batch, Content, Item, ItemKey, ItemReader, REPORT_INTERVAL, Reporter,
+    Secrets, SinkDefinition, SinkKind, SinkOffset, unlogged_events,
 };
 use banyan_service::jobs::{Assignment, JobKind};
 use banyan_service::read::feeds::{Message, Tap};
@@ -34,6 +35,8 @@ const LINGER: Duration = Duration::from_millis(20);
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval at which a sink compares its offset with that of its table, which may have been restored.
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
+/// A batch is in memory as items, and as their encoding, which can be larger.
+const BATCH_COPIES: usize = 3;
 
 pub(super) type Result<T> = std::result::Result<T, TargetError>;
 
@@ -64,6 +67,7 @@ async fn run_until_overtaken(parts: &JobParts, job: &Assignment<SinkKind>, defin
         tap: unlogged_events(job.node.broker(), &job.row),
         events: VecDeque::new(),
         events_after: None,
+        buffer: job.node.job_memory().buffer(),
         job,
         outlets: &parts.outlets,
         definition,
@@ -95,6 +99,8 @@ pub(super) struct SinkRunner<'a> {
     pub(super) events: VecDeque<Arc<Message>>,
     /// The revision up to which the stored messages precede `events`, once that is known.
     pub(super) events_after: Option<u64>,
+    /// Counts `events`, and the batch that is being sent.
+    buffer: JobBuffer,
     pub(super) target: Option<Target>,
     pub(super) resend: ResendSize,
     pub(super) probe_at: Instant,
@@ -112,7 +118,9 @@ impl SinkRunner<'_> {
     async fn keep_sending(mut self) {
         while !self.reporter.is_overtaken_in(&self.job.node.snapshot()) {
             let begun = Instant::now();
-            match self.round().await {
+            let round = self.round().await;
+            self.buffer.set(self.event_bytes());
+            match round {
                 Ok(true) => tokio::task::yield_now().await,
                 Ok(false) => {
                     let offset = self.offset();
@@ -146,6 +154,11 @@ impl SinkRunner<'_> {
         if let Some(count) = self.isolating_count(&batch) {
             batch = self.read(&snapshot, count)?;
         }
+        if !self.buffer.try_set(self.event_bytes() + BATCH_COPIES * batch.bytes) {
+            drop((batch, snapshot));
+            sleep(JOB_RETRY_TIME).await;
+            return Ok(true);
+        }
         self.update(|progress| progress.oldest_at = batch.oldest_at_us);
         batch.gap.into_iter().for_each(|gap| self.note_gap(gap));
         let opened = self.open_target(&snapshot);
@@ -160,6 +173,10 @@ impl SinkRunner<'_> {
         let has_more = sent.inspect_err(|error| self.name_failing(&batch, error))?;
         self.send_unlogged().await?;
         Ok(self.resend_values().await? || has_more || !self.events.is_empty())
+    }
+
+    fn event_bytes(&self) -> usize {
+        self.events.iter().map(|event| event.bytes()).sum()
     }
 
     /// Sends `batch`, or what the target must get first. Returns whether more items are ready.
@@ -301,8 +318,9 @@ impl SinkRunner<'_> {
             Some(_) => self.reporter.with(|report| report.expiry_time_us),
             None => ages.now_us,
         };
+        let bounds = (items_max, BATCH_BYTES_MAX.min(self.buffer.room() / BATCH_COPIES));
         let batch = blocking::read(true, || {
-            self.reader.read(snapshot, offset, items_max, expiry_time_us, &ages)
+            self.reader.read(snapshot, offset, bounds, expiry_time_us, &ages)
         });
         batch.map_err(|error| TargetError::new(of_cluster(error)))
     }

@@ -15,7 +15,7 @@ use super::grant::Grant;
 use super::recall::{Recall, Recalls};
 use crate::password_cache::Fingerprint;
 
-/// Memory for all answers, bytes.
+/// The most memory for all answers, bytes.
 const BYTES_MAX: usize = 144 << 20;
 /// Approximate memory of an answer without its grant, bytes.
 const FIXED_BYTES: usize = 580;
@@ -84,6 +84,7 @@ pub(super) struct Answers {
     /// The time and the tenant of the newest grant of each user. They outlast a refusal of that grant.
     tenants: BTreeMap<Fingerprint, (u64, u64)>,
     bytes: usize,
+    bytes_max: usize,
     /// Refusals of passwords without a grant, the newer ones first. Most are wrong guesses, which must not displace answers. But a
     /// grant may be on its way from the service or another node.
     unmatched: [BTreeMap<Secret, (Key, Answer)>; 2],
@@ -131,6 +132,7 @@ impl Answers {
             by_holder: BTreeMap::new(),
             tenants: BTreeMap::new(),
             bytes: 0,
+            bytes_max: BYTES_MAX,
             unmatched: Default::default(),
             recalls: Recalls::default(),
         }
@@ -203,9 +205,19 @@ impl Answers {
                 self.add_refusal_of(key, Answer { until_us, ..refusal }, now_us);
             }
         }
-        if self.bytes > BYTES_MAX {
-            self.shrink_to(BYTES_MAX / 10 * 9, now_us);
+        if self.bytes > self.bytes_max {
+            self.shrink_to(self.bytes_max / 10 * 9, now_us);
         }
+    }
+
+    /// Their memory, bytes.
+    pub(super) const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// From the next answer on, keeps at most `bytes_max`.
+    pub(super) fn restrict(&mut self, bytes_max: usize) {
+        self.bytes_max = bytes_max.min(BYTES_MAX);
     }
 
     /// The answers with a grant for `secret`, up to the time `last_us`.

@@ -315,6 +315,17 @@ impl LoginServices {
         self.0.answers.lock().page(cursor)
     }
 
+    /// The memory of the remembered answers, bytes.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        self.0.answers.lock().bytes()
+    }
+
+    /// Lets the remembered answers take at most `bytes_max`.
+    pub fn restrict(&self, bytes_max: usize) {
+        self.0.answers.lock().restrict(bytes_max);
+    }
+
     /// Learns from a page of another node.
     pub fn learn(&self, page: AnswersPage) {
         self.0.answers.lock().learn(page, self.0.rules.log_time_us());

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use banyan_broker::Broker;
+use banyan_budget::JobMemory;
 use banyan_core::command::{ChangeSink, Operation};
 use banyan_core::control::ControlNames;
 use banyan_core::keyspace::job::Sink;
@@ -43,6 +44,10 @@ pub trait LocalNode: Send + Sync {
     fn data_dir_and_floor(&self) -> (&Path, u64);
     /// The broker, with its watches and taps.
     fn broker(&self) -> &Broker;
+    /// The budget from which jobs take their buffers.
+    fn job_memory(&self) -> JobMemory {
+        self.broker().budgets().memory.jobs()
+    }
     /// The ages of messages now.
     fn ages(&self) -> Ages;
     /// The definitions that the node has applied.

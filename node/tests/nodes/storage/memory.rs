@@ -196,3 +196,40 @@ fn an_idle_function_returns_its_memory() {
         (1..10 * MIB).contains(&part(&cluster, "functions")).then_some(())
     });
 }
+
+#[test]
+fn blocked_sources_stay_within_the_budget_of_jobs() {
+    const SOURCES: usize = 64;
+    let (here, there) = (Cluster::start(1, &[("memory_bytes", "256M")]), Cluster::start(1, &[]));
+    put(&here, "/v1/quotas/in", br#"{"bytes":1}"#);
+    for number in 0..SOURCES {
+        let from = format!("mqtt://{}", there.mqtt(0));
+        let source = json!({ "filters": ["d/#"], "from": from, "mqtt": { "prefix": format!("in/{number}") } });
+        put(&here, &format!("/v1/sources/s{number}"), source.to_string().as_bytes());
+    }
+    let count = |is_meant: fn(&Value) -> bool| {
+        let (_, sources) = get(&here, "/v1/sources");
+        sources["items"]
+            .as_array()
+            .map(|all| all.iter().filter(|one| is_meant(one)).count())
+    };
+    wait::until("all connections", READY_TIMEOUT, || {
+        count(|source| source["connected"].is_string()).filter(|count| *count == SOURCES)
+    });
+    let before = Resident::of(here.pid(0).unwrap()).unwrap().bytes();
+    here.pause(0);
+    for (number, bytes) in (0..24).zip([MIB / 32, MIB / 32, MIB / 2].into_iter().cycle()) {
+        put(&there, &format!("/v1/topics/d/{number}"), &vec![b'x'; bytes as usize]);
+    }
+    here.resume(0);
+    let mut peaks = [0, 0];
+    wait::until("all refusals", READY_TIMEOUT, || {
+        let resident = Resident::of(here.pid(0)?)?.bytes();
+        peaks = [peaks[0].max(part(&here, "jobs")), peaks[1].max(resident)];
+        count(|source| source["error"].is_string()).filter(|count| *count == SOURCES)
+    });
+    assert!(
+        peaks[0] <= 48 * MIB && peaks[1] <= before + 96 * MIB,
+        "{peaks:?} after {before}"
+    );
+}

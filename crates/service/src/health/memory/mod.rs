@@ -23,6 +23,7 @@ use banyan_runtime::memory::{ControlGroup, Resident};
 use banyan_runtime::metrics::Families;
 use banyan_runtime::metrics::sample::gauge;
 use banyan_runtime::{blocking, simulation};
+use banyan_security::Authenticator;
 use banyan_views::Views;
 use tokio::time::{Instant, sleep};
 
@@ -60,6 +61,8 @@ const REPEATED_BYTES_MAX: u64 = 64 << 20;
 /// The fraction of the limit that columns may take, and the one during a shortage.
 const COLUMNS_SHARE: u64 = 8;
 const SHORT_COLUMNS_SHARE: u64 = 32;
+/// The fraction of the limit that the answers of login services may take.
+const LOGINS_SHARE: u64 = 7;
 /// The time without a shortage after which the topic cache, the layers and the allocator may take more again.
 const CALM_TIME: Duration = Duration::from_secs(60);
 
@@ -125,6 +128,7 @@ pub struct MemoryLimiter {
     views: Arc<Views>,
     columns: Arc<Columns>,
     alerts: Arc<Alerts>,
+    authenticator: Arc<Authenticator>,
 }
 
 impl MemoryLimiter {
@@ -135,6 +139,7 @@ impl MemoryLimiter {
         views: &Arc<Views>,
         columns: &Arc<Columns>,
         alerts: &Arc<Alerts>,
+        authenticator: &Arc<Authenticator>,
     ) -> Self {
         Self {
             settings,
@@ -143,6 +148,7 @@ impl MemoryLimiter {
             views: Arc::clone(views),
             columns: Arc::clone(columns),
             alerts: Arc::clone(alerts),
+            authenticator: Arc::clone(authenticator),
         }
     }
 
@@ -199,6 +205,10 @@ impl MemoryLimiter {
             };
             self.columns
                 .trim(usize::try_from(usage.limit_bytes / share).unwrap_or(usize::MAX));
+            let login_bytes = usize::try_from(usage.limit_bytes / LOGINS_SHARE);
+            self.authenticator
+                .services()
+                .restrict(login_bytes.unwrap_or(usize::MAX));
             // Afterwards, since it can take long on a busy processor.
             of_snapshots = self.end_first_pages(&usage).await;
             if pressure >= Pressure::PausedReaders {

@@ -55,12 +55,17 @@ impl MemoryLimiter {
             Part::TopicCache => state.topic_cache_bytes as u64,
             Part::Tables => store.table_bytes,
             Part::Sessions => (state.session_count * SESSION_BYTES + state.filter_count * STORED_FILTER_BYTES) as u64,
-            Part::Users => (replica.directory().account_count() * ACCOUNT_BYTES) as u64,
+            Part::Users => {
+                let logins = &self.authenticator;
+                let cached_bytes = logins.services().bytes() + logins.passwords().cache().bytes();
+                (replica.directory().account_count() * ACCOUNT_BYTES + cached_bytes) as u64
+            }
             Part::Connections => {
                 let idle_bytes =
                     broker.client_count() * CONNECTION_BYTES + broker.subscription_count() * SUBSCRIPTION_BYTES;
                 (idle_bytes + layers.origin.waiting_bytes()) as u64 + budgets.memory.reserved_bytes()
             }
+            Part::Jobs => rounded(budgets.memory.jobs().used_bytes()),
             Part::Views => rounded(views.change_bytes) + indexes.cache_bytes + indexes.table_bytes,
             Part::Columns => rounded(self.columns.bytes()),
             Part::Queries => budgets.results.taken_count() + budgets.steps.taken_count() + self.alerts.bytes(),

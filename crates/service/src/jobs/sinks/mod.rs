@@ -60,7 +60,10 @@ const EVENT_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// The events of QoS 0 for `sink` that bypass the log from now on; none in the mode `state`.
 #[must_use]
 pub fn unlogged_events(broker: &Broker, sink: &Sink) -> Tap {
-    broker.taps().open_unlogged(&sink.input.filters, EVENT_BYTES_MAX)
+    let buffer = broker.budgets().memory.jobs().buffer();
+    broker
+        .taps()
+        .open_unlogged(&sink.input.filters, EVENT_BYTES_MAX, buffer)
 }
 
 /// Counts the items that wait for sinks.

@@ -106,7 +106,13 @@ impl Sinks {
             let reader = ItemReader::new(&self.layers.broker, name, sink, &described.settings);
             let mut oldest_at = None;
             for _ in 0..batches {
-                let batch = reader.read(snapshot, offset, BATCH_ITEMS_MAX, ages.now_us, ages)?;
+                let batch = reader.read(
+                    snapshot,
+                    offset,
+                    (BATCH_ITEMS_MAX, super::BATCH_BYTES_MAX),
+                    ages.now_us,
+                    ages,
+                )?;
                 described.waiting += match described.settings.mode {
                     SinkMode::Messages => waiting_count(snapshot, name, sink, &batch)?,
                     SinkMode::State => batch.items.len() as u64,

@@ -48,8 +48,10 @@ pub struct Batch {
     pub expired: Vec<MessagePosition>,
     /// Since when the first message waits, microseconds of log time.
     pub oldest_at_us: Option<u64>,
-    bytes: usize,
+    /// The size of the items.
+    pub bytes: usize,
     items_max: usize,
+    bytes_max: usize,
     expiry_time_us: u64,
 }
 
@@ -107,7 +109,8 @@ impl ItemReader {
         self.watch.changed_after(offset.read.position()).await;
     }
 
-    /// Up to `items_max` items after `offset`, without the events that have expired by `expiry_time_us`. Blocks.
+    /// Up to `items_max` items after `offset`, without the events that have expired by `expiry_time_us`. Only a single item may exceed
+    /// `bytes_max`. Blocks.
     ///
     /// # Errors
     /// The store could not be read.
@@ -115,13 +118,14 @@ impl ItemReader {
         &self,
         snapshot: &StateSnapshot,
         offset: SinkOffset,
-        items_max: usize,
+        (items_max, bytes_max): (usize, usize),
         expiry_time_us: u64,
         ages: &Ages,
     ) -> Result<Batch, StoreError> {
         let mut batch = Batch {
             next: offset,
             items_max,
+            bytes_max,
             expiry_time_us,
             ..Batch::default()
         };
@@ -392,7 +396,7 @@ impl Batch {
                 _ => None,
             },
         };
-        if !self.has_room() || !self.items.is_empty() && self.bytes + item.bytes() > BATCH_BYTES_MAX {
+        if !self.has_room() || !self.items.is_empty() && self.bytes + item.bytes() > self.bytes_max {
             return false;
         }
         self.oldest_at_us.get_or_insert_with(|| {
