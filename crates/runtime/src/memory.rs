@@ -85,31 +85,54 @@ pub fn available_bytes() -> Option<u64> {
     limits().map(|(bytes, _)| bytes)
 }
 
-/// The control group of this process. Its limit also covers other processes, and the buffers of sockets.
+/// The control group of this process. Its limits, and those of the groups above it, also cover other processes and the buffers of sockets.
+/// They can be changed while the process runs, so each call reads them.
 #[derive(Debug, Clone)]
 pub struct ControlGroup {
     folder: PathBuf,
-    /// Its limit, bytes.
-    pub limit_bytes: u64,
+    /// The memory that the process may use if none of these groups has a limit, bytes.
+    unlimited_bytes: u64,
 }
 
 impl ControlGroup {
-    /// `None` unless it limits the memory.
+    /// `None` if the system has no control groups.
     #[must_use]
     pub fn of_self() -> Option<Self> {
-        let (limit_bytes, _) = limits().filter(|(bytes, of_machine)| bytes < of_machine)?;
-        let folder = own_folder()?;
-        Some(Self { folder, limit_bytes })
+        let (folder, (bytes, of_machine)) = (own_folder()?, limits()?);
+        let unlimited_bytes = if lowest_limit(&folder) == Some(bytes) {
+            of_machine
+        } else {
+            bytes
+        };
+        Some(Self {
+            folder,
+            unlimited_bytes,
+        })
     }
 
-    /// What counts against the limit and cannot be reclaimed, bytes. That excludes cached files.
+    /// The lowest limit, bytes.
     #[must_use]
-    pub fn used_bytes(&self) -> Option<u64> {
-        let stat = fs::read_to_string(self.folder.join("memory.stat")).ok()?;
-        let rows = stat.lines().filter_map(|line| line.split_once(' '));
-        let counted = rows.filter(|(name, _)| UNRECLAIMABLE.contains(name));
-        counted.map(|(_, bytes)| bytes.parse::<u64>().ok()).sum()
+    pub fn limit_bytes(&self) -> u64 {
+        lowest_limit(&self.folder).unwrap_or(u64::MAX).min(self.unlimited_bytes)
     }
+
+    /// The share of its limit that the fullest group uses, percent. `None` if none has a limit.
+    #[must_use]
+    pub fn used_percent(&self) -> Option<u64> {
+        let percent_of = |group| {
+            let limit_bytes = limit_of(group)?.max(1);
+            Some(used_bytes(group)?.saturating_mul(100) / limit_bytes)
+        };
+        with_parents(&self.folder).filter_map(percent_of).max()
+    }
+}
+
+/// What counts against the limit of `group` and cannot be reclaimed, with the groups below it. That excludes cached files.
+fn used_bytes(group: &Path) -> Option<u64> {
+    let stat = fs::read_to_string(group.join("memory.stat")).ok()?;
+    let rows = stat.lines().filter_map(|line| line.split_once(' '));
+    let counted = rows.filter(|(name, _)| UNRECLAIMABLE.contains(name));
+    counted.map(|(_, bytes)| bytes.parse::<u64>().ok()).sum()
 }
 
 fn own_folder() -> Option<PathBuf> {
@@ -117,16 +140,19 @@ fn own_folder() -> Option<PathBuf> {
     folder_in(Path::new("/sys/fs/cgroup"), &memberships)
 }
 
+fn with_parents(group: &Path) -> impl Iterator<Item = &Path> {
+    group.ancestors().take_while(|group| group.join("memory.stat").exists())
+}
+
+/// Without a limit, the files of version 2 contain `max`.
+fn limit_of(group: &Path) -> Option<u64> {
+    let read = |file| fs::read_to_string(group.join(file)).ok()?.trim().parse().ok();
+    LIMITS.into_iter().filter_map(read).min()
+}
+
 /// The lowest limit of the group in `folder` and of the groups above it, bytes.
 fn lowest_limit(folder: &Path) -> Option<u64> {
-    let groups = folder
-        .ancestors()
-        .take_while(|group| group.join("memory.stat").exists());
-    // Without a limit, the files of version 2 contain `max`.
-    groups
-        .flat_map(|group| LIMITS.map(|file| group.join(file)))
-        .filter_map(|file| fs::read_to_string(file).ok()?.trim().parse().ok())
-        .min()
+    with_parents(folder).filter_map(limit_of).min()
 }
 
 /// The folder of the memory controller beneath `root`, for a process with these lines of `/proc/self/cgroup`.
@@ -165,6 +191,27 @@ mod tests {
     }
 
     #[test]
+    fn a_changed_limit_and_the_usage_of_a_parent_count() {
+        let slice = tempfile::tempdir().unwrap();
+        let group = ControlGroup {
+            folder: slice.path().join("node"),
+            unlimited_bytes: 8_000,
+        };
+        fs::create_dir(&group.folder).unwrap();
+        fs::write(group.folder.join("memory.stat"), "anon 100\n").unwrap();
+        fs::write(slice.path().join("memory.stat"), "anon 970\n").unwrap();
+        let after = |folder: &Path, limit: &str| {
+            fs::write(folder.join("memory.max"), limit).unwrap();
+            (group.limit_bytes(), group.used_percent())
+        };
+        assert_eq!(after(&group.folder, "max"), (8_000, None));
+        assert_eq!(after(&group.folder, "500"), (500, Some(20)));
+        assert_eq!(after(slice.path(), "1000"), (500, Some(97)));
+        assert_eq!(after(&group.folder, "max"), (1_000, Some(97)));
+        assert_eq!(after(slice.path(), "4000"), (4_000, Some(24)));
+    }
+
+    #[test]
     fn a_group_counts_sockets_and_all_its_processes_but_no_cached_files() {
         let version_2 = "anon 100\nfile 9000\nsock 20\nslab_unreclaimable 3\nactive_anon 100\n";
         let version_1 = "rss 70\ntotal_cache 9000\ntotal_rss 123\ntotal_rss_huge 50\n";
@@ -180,11 +227,8 @@ mod tests {
             let root = tempfile::tempdir().unwrap();
             fs::create_dir_all(root.path().join(folder)).unwrap();
             fs::write(root.path().join(folder).join("memory.stat"), stat).unwrap();
-            let group = ControlGroup {
-                folder: folder_in(root.path(), memberships).unwrap(),
-                limit_bytes: 1_000,
-            };
-            assert_eq!(group.used_bytes(), Some(123), "{memberships}");
+            let group = folder_in(root.path(), memberships).unwrap();
+            assert_eq!(used_bytes(&group), Some(123), "{memberships}");
         }
     }
 }

@@ -423,6 +423,8 @@ settings! {
         /// Whether `heartbeat_ms` or an election timeout was set. If so, none of them grows with the round trip to the
         /// other members.
         timings_are_fixed: bool,
+        /// Whether `memory_bytes` was set. If not, it follows the limit of the container or service.
+        memory_is_fixed: bool,
     }
 }
 

@@ -71,6 +71,11 @@ impl Values {
         self.0.contains_key(key.name)
     }
 
+    /// Whether the value of `key` was not chosen by the user.
+    pub(crate) fn is_default(&self, key: &Key) -> bool {
+        (self.0.get(key.name)).is_none_or(|(_, source)| matches!(source, ValueSource::Default))
+    }
+
     /// The location of `key`, for error messages.
     pub(crate) fn place(&self, key: &Key) -> String {
         self.0

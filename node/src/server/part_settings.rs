@@ -195,6 +195,7 @@ fn memory_settings(settings: &Settings) -> MemorySettings {
     let at_start = (!simulation::is_active()).then(Resident::at_start).flatten();
     MemorySettings {
         limit_bytes,
+        follows_group: !settings.memory_is_fixed,
         topic_cache_bytes,
         at_start,
         group: at_start.and_then(|_| ControlGroup::of_self()),

@@ -95,6 +95,7 @@ impl Validation<'_> {
                     former_join_secret,
                     entry,
                     timings_are_fixed,
+                    memory_is_fixed: !self.values.is_default(&keys::MEMORY_BYTES),
                 };
                 Ok(Draft {
                     node_id,

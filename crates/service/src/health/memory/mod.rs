@@ -74,20 +74,27 @@ const FIXED_PARTS: [Part; 4] = [Part::Sessions, Part::Users, Part::Connections, 
 pub struct MemorySettings {
     /// The setting `memory_bytes`.
     pub limit_bytes: u64,
+    /// Whether that was not set, so that the limit of `group` applies also after a change.
+    pub follows_group: bool,
     /// The setting `topic_cache_bytes`.
     pub topic_cache_bytes: usize,
     /// The resident memory before the node opened its data; `None` if the node has no process of its own.
     pub at_start: Option<Resident>,
-    /// The control group of that process, if it has a limit.
+    /// The control group of that process.
     pub group: Option<ControlGroup>,
 }
 
 impl MemorySettings {
+    fn present_limit_bytes(&self) -> u64 {
+        let followed = self.group.as_ref().filter(|_| self.follows_group);
+        followed.map_or(self.limit_bytes, ControlGroup::limit_bytes)
+    }
+
     /// The share of the limit that `usage` means, percent. Other processes and sockets count if they share a limit with the node.
     fn percent_of(&self, usage: &MemoryUsage) -> u64 {
-        let percent = |used: u64, limit: u64| used.saturating_mul(100) / limit.max(1);
-        let of_group = (self.group.as_ref()).and_then(|group| Some(percent(group.used_bytes()?, group.limit_bytes)));
-        percent(usage.used_bytes, usage.limit_bytes).max(of_group.unwrap_or_else(simulation::filled_memory_percent))
+        let of_group = self.group.as_ref().and_then(ControlGroup::used_percent);
+        let own = usage.used_bytes.saturating_mul(100) / usage.limit_bytes.max(1);
+        own.max(of_group.unwrap_or_else(simulation::filled_memory_percent))
     }
 }
 

@@ -73,7 +73,7 @@ impl MemoryLimiter {
             Part::Allocator => allocator_bytes.or_else(ask_allocator).unwrap_or(0),
         });
         MemoryUsage {
-            limit_bytes: settings.limit_bytes,
+            limit_bytes: settings.present_limit_bytes(),
             used_bytes: resident.map_or(part_bytes.iter().sum(), |(_, now)| now.bytes() + function_bytes),
             part_bytes,
         }

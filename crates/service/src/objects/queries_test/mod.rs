@@ -78,6 +78,7 @@ impl Node {
             snapshot_lease: minute,
             memory: crate::health::memory::MemorySettings {
                 limit_bytes: u64::MAX,
+                follows_group: false,
                 topic_cache_bytes: 1 << 20,
                 at_start: None,
                 group: None,
