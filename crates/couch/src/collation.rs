@@ -36,6 +36,9 @@ impl Comparer {
             _ if !self.spend(1) => Ordering::Equal,
             (Value::Bool(one), Value::Bool(other)) => one.cmp(other),
             (Value::Number(one), Value::Number(other)) => one.partial_cmp(other).unwrap_or(Ordering::Equal),
+            (Value::Long(one), Value::Long(other)) => one.cmp(other),
+            (Value::Long(one), Value::Number(other)) => (**one as f64).total_cmp(other),
+            (Value::Number(one), Value::Long(other)) => one.total_cmp(&(**other as f64)),
             (Value::String(one), Value::String(other)) => self.strings(one, other, is_raw),
             (Value::Array(one), Value::Array(other)) => {
                 let mut orders = one
@@ -86,7 +89,7 @@ pub(crate) const fn type_of(value: &Value) -> (u8, &'static str) {
     match value {
         Value::Null => (0, "null"),
         Value::Bool(_) => (1, "boolean"),
-        Value::Number(_) => (2, "number"),
+        Value::Number(_) | Value::Long(_) => (2, "number"),
         Value::String(_) => (3, "string"),
         Value::Array(_) => (4, "array"),
         Value::Object(_) => (5, "object"),

@@ -208,7 +208,7 @@ impl Find {
     /// `None` if the document does not match, or lacks a field of `sort`: CouchDB's index would not contain it.
     fn rank(&self, id: String, document: &str) -> Result<Option<Rank>, Invalid> {
         let too_costly = || Self::exceeds(format_args!("the document `{id}` is too costly for this selector"));
-        let document = Value::parse(document).map_err(|_| too_costly())?;
+        let document = Value::parse_exact(document).map_err(|_| too_costly())?;
         if !self.selector.decide(&document).ok_or_else(too_costly)? {
             return Ok(None);
         }

@@ -65,7 +65,7 @@ impl Selector {
             return Err(invalid(format_args!("write at most {TEXT_BYTES_MAX} bytes")));
         }
         let mut parser = Parser::default();
-        let (test, is_given) = match Value::parse(text).map_err(invalid)? {
+        let (test, is_given) = match Value::parse_exact(text).map_err(invalid)? {
             Value::Object(members) if members.is_empty() => (Test::And(Vec::new()), false),
             object @ Value::Object(_) => match parser.test(&object)? {
                 test if test.lacks_field() => {
@@ -92,7 +92,7 @@ impl Selector {
     /// Whether the JSON `document` passes. One that is too costly to examine does: a copy with too much is better than one with a gap.
     #[must_use]
     pub fn matches(&self, document: &str) -> bool {
-        Value::parse(document)
+        Value::parse_exact(document)
             .ok()
             .and_then(|value| self.decide(&value))
             .unwrap_or(true)
@@ -395,6 +395,7 @@ impl Found<'_> {
 fn integer(value: &Value) -> Option<i64> {
     match value {
         Value::Number(number) if number.fract() == 0.0 => Some(*number as i64),
+        Value::Long(integer) => i64::try_from(**integer).ok(),
         _ => None,
     }
 }

@@ -13,7 +13,7 @@ pub(crate) enum Datum<'a> {
     Bool(bool),
     Number(f64),
     String(&'a str),
-    /// An array or an object.
+    /// An array or an object. In a key, also a long integer.
     Compound(&'a Value),
 }
 
@@ -24,6 +24,7 @@ impl<'a> Datum<'a> {
             Some(Value::Null) => Self::Null,
             Some(Value::Bool(value)) => Self::Bool(*value),
             Some(Value::Number(number)) => Self::Number(*number),
+            Some(Value::Long(integer)) => Self::Number(**integer as f64),
             Some(Value::String(text)) => Self::String(text),
             Some(compound) => Self::Compound(compound),
         }

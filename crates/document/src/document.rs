@@ -126,7 +126,18 @@ impl<'a> Document<'a> {
         }
     }
 
-    /// The payload with the text of each number in its place. Only a comparison of long integers needs it.
+    /// This document with [exact](crate::exact) integers in its payload.
+    #[must_use]
+    pub fn exact(mut self) -> Self {
+        if self.payload.has_long()
+            && let Some(spelled) = self.spelled()
+        {
+            self.payload = Cow::Owned(self.payload.with_digits(spelled));
+        }
+        self
+    }
+
+    /// The payload with the text of each number in its place. Only long integers and `text()` need it.
     pub(crate) fn spelled(&self) -> Option<&Value> {
         self.spelled
             .get_or_init(|| Value::parse(&quote_numbers(self.text)).ok())
@@ -135,7 +146,7 @@ impl<'a> Document<'a> {
 }
 
 /// `json` must be valid.
-fn quote_numbers(json: &str) -> String {
+pub(crate) fn quote_numbers(json: &str) -> String {
     let mut quoted = String::with_capacity(json.len());
     let mut in_string = false;
     let mut is_escaped = false;

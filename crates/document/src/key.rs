@@ -3,7 +3,7 @@
 //! | value | tag | followed by |
 //! |---|---|---|
 //! | null, false, true | 0x01, 0x02, 0x03 | nothing |
-//! | number | 0x04 | the double, big-endian, with the sign bit flipped, or all bits if it is negative; -0 as 0 |
+//! | number | 0x04 | the double, big-endian, with the sign bit flipped, or all bits if it is negative; -0 as 0. From 2^53 on, also its [exact](crate::exact) integer as i128, with the sign bit flipped |
 //! | string | 0x05 | each byte of its UTF-8 plus 1, then 0x00 |
 //! | array | 0x06 | the elements, then 0x00 |
 //! | object | 0x07 | for each field its name (as a string, with the tag) and its value, then 0x00 |
@@ -14,6 +14,7 @@
 
 use crate::Value;
 use crate::datum::Datum;
+use crate::exact::{integer_of, is_long};
 
 const END: u8 = 0x00;
 const NULL: u8 = 0x01;
@@ -45,7 +46,7 @@ pub fn decode(mut bytes: &[u8]) -> Option<Value> {
     bytes.is_empty().then_some(key)
 }
 
-/// The length of the whole key at the start of `bytes`; `None` if it is cut off. Checks only tags and closing bytes.
+/// The length of the whole key at the start of `bytes`; `None` if it is cut off. Checks only tags, numbers and closing bytes.
 pub fn length(bytes: &[u8]) -> Option<usize> {
     let mut rest = bytes;
     let mut depth = 0_usize;
@@ -53,7 +54,7 @@ pub fn length(bytes: &[u8]) -> Option<usize> {
         match *rest.split_off_first()? {
             END => depth = depth.checked_sub(1)?,
             NULL | FALSE | TRUE => {}
-            NUMBER => rest = rest.get(size_of::<f64>()..)?,
+            NUMBER => drop(read_number(&mut rest)?),
             STRING => rest = split_string(rest)?.1,
             ARRAY | OBJECT => depth += 1,
             _ => return None,
@@ -97,6 +98,9 @@ pub(crate) fn put(datum: Datum<'_>, bytes: &mut Vec<u8>) {
         Datum::Number(number) => {
             bytes.push(NUMBER);
             bytes.extend(ordered_bits(number).to_be_bytes());
+            if is_long(number) {
+                write_integer(integer_of(number), bytes);
+            }
         }
         Datum::String(text) => write_string(text, bytes),
         Datum::Compound(value) => write(value, bytes),
@@ -120,6 +124,11 @@ fn write(value: &Value, bytes: &mut Vec<u8>) {
             }
             bytes.push(END);
         }
+        Value::Long(integer) => {
+            bytes.push(NUMBER);
+            bytes.extend(ordered_bits(**integer as f64).to_be_bytes());
+            write_integer(**integer, bytes);
+        }
         simple => put(Datum::of(Some(simple)), bytes),
     }
 }
@@ -131,6 +140,24 @@ fn ordered_bits(number: f64) -> u64 {
     } else {
         number.to_bits() | SIGN_BIT
     }
+}
+
+fn write_integer(integer: i128, bytes: &mut Vec<u8>) {
+    bytes.extend((integer ^ i128::MIN).to_be_bytes());
+}
+
+/// The double of a number, and the exact integer of a long one.
+fn read_number(bytes: &mut &[u8]) -> Option<(f64, Option<i128>)> {
+    let bits = u64::from_be_bytes(bytes.split_off(..size_of::<f64>())?.try_into().ok()?);
+    let number = f64::from_bits(if bits & SIGN_BIT == 0 { !bits } else { bits ^ SIGN_BIT });
+    if !number.is_finite() || ordered_bits(number) != bits {
+        return None;
+    }
+    if !is_long(number) {
+        return Some((number, None));
+    }
+    let integer = i128::from_be_bytes(bytes.split_off(..size_of::<i128>())?.try_into().ok()?);
+    Some((number, Some(integer ^ i128::MIN)))
 }
 
 fn write_string(text: &str, bytes: &mut Vec<u8>) {
@@ -147,11 +174,13 @@ fn read(bytes: &mut &[u8], depth: usize) -> Option<Value> {
         NULL => Some(Value::Null),
         FALSE => Some(Value::Bool(false)),
         TRUE => Some(Value::Bool(true)),
-        NUMBER => {
-            let bits = u64::from_be_bytes(bytes.split_off(..size_of::<f64>())?.try_into().ok()?);
-            let number = f64::from_bits(if bits & SIGN_BIT == 0 { !bits } else { bits ^ SIGN_BIT });
-            (number.is_finite() && ordered_bits(number) == bits).then_some(Value::Number(number))
-        }
+        NUMBER => match read_number(bytes)? {
+            (number, None) => Some(Value::Number(number)),
+            (number, Some(integer @ (i128::MIN | i128::MAX))) => {
+                (integer_of(number) == integer).then_some(Value::Number(number))
+            }
+            (number, Some(integer)) => (integer as f64 == number).then(|| Value::Long(Box::new(integer))),
+        },
         STRING => {
             let (content, rest) = split_string(bytes)?;
             *bytes = rest;

@@ -5,6 +5,7 @@
 //! | file | concept |
 //! |---|---|
 //! | `value` | JSON values as JavaScript sees them |
+//! | [`exact`] | integers that a double would round |
 //! | [`key`] | an encoding of values whose byte order is the order of keys |
 //! | `document` | the payload and the fields of a record |
 //! | `scanner` | the tokens of RFC 9535, and syntax errors |
@@ -26,6 +27,7 @@ pub mod columns;
 mod condition;
 mod datum;
 mod document;
+pub mod exact;
 mod input;
 pub mod key;
 mod object;

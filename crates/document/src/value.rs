@@ -1,4 +1,4 @@
-//! JSON values whose numbers are IEEE doubles and whose objects keep the order of their fields.
+//! JSON values whose numbers are IEEE doubles, unless they are made [exact](crate::exact), and whose objects keep the order of their fields.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -15,6 +15,8 @@ pub enum Value {
     Bool(bool),
     /// Invariant: finite.
     Number(f64),
+    /// An integer from 2^53 on, with all its digits. [`Value::parse`] makes none.
+    Long(Box<i128>),
     /// A string.
     String(String),
     /// An array.
@@ -54,6 +56,7 @@ impl Serialize for Value {
             Self::Null => serializer.serialize_unit(),
             Self::Bool(value) => value.serialize(serializer),
             Self::Number(value) => number(*value).serialize(serializer),
+            Self::Long(integer) => integer.serialize(serializer),
             Self::String(text) => text.serialize(serializer),
             Self::Array(elements) => elements.serialize(serializer),
             Self::Object(fields) => serializer.collect_map(fields.iter().map(|(name, value)| (name, value))),

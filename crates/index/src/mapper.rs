@@ -5,6 +5,7 @@ use banyan_core::metadata::Metadata;
 use banyan_core::sync::Content;
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_couch::{id, mapping};
+use banyan_document::exact::LongIntegers;
 use banyan_document::{Condition, Document, Fields, Value, key};
 use banyan_function::limits::{KEY_BYTES_MAX, ROWS_BYTES_MAX, ROWS_MAX, VALUE_BYTES_MAX};
 use banyan_function::{Engine, EngineError, Fault, Function, Input, Purpose};
@@ -87,7 +88,7 @@ impl Mapper {
     ) -> Result<Vec<Mapped>, EngineError> {
         // `None` stands for the next output of the function.
         let mut results: Vec<Option<Mapped>> = Vec::new();
-        let (mut inputs, mut bytes) = (Vec::new(), 0);
+        let (mut inputs, mut longs, mut bytes) = (Vec::new(), Vec::new(), 0);
         for (topic, record) in records {
             let metadata = record.metadata();
             let fields = fields(topic, record, &metadata);
@@ -100,7 +101,12 @@ impl Mapper {
                 None => Document::parse(fields, record.payload_bytes()).map(Some),
             };
             let result = match parsed {
-                Ok(Some(document)) => self.map_or_defer(&document, &mut inputs),
+                Ok(Some(document)) => {
+                    let document = document.exact();
+                    let mapped = self.map_or_defer(&document, &mut inputs);
+                    longs.extend(mapped.is_none().then(|| LongIntegers::of(&document.payload)));
+                    mapped
+                }
                 Ok(None) => Some(Ok(Vec::new())),
                 Err(error) => Some(Err(fault(error))),
             };
@@ -121,10 +127,13 @@ impl Mapper {
         } else {
             0
         };
-        let mut outputs = outputs.into_iter().map(|output| {
+        let mut outputs = outputs.into_iter().zip(longs).map(|(output, longs)| {
             self.log.extend(output.log);
             let parse = |json| {
-                Value::parse(json).map_err(|error| fault(format_args!("an emitted value cannot be stored: {error}")))
+                let parsed = Value::parse(json);
+                let mut value =
+                    parsed.map_err(|error| fault(format_args!("an emitted value cannot be stored: {error}")))?;
+                longs.restore(&mut value).map(|()| value).map_err(fault)
             };
             let rows = output.rows?;
             encode(rows.iter().map(|(key, value)| Ok((parse(key)?, parse(value)?))))

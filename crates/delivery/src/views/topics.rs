@@ -104,5 +104,5 @@ fn element_of(level: &str) -> Option<Value> {
         bytes.extend(rest.bytes());
     }
     let text = String::from_utf8(bytes).ok()?;
-    Some(Value::parse(&text).unwrap_or(Value::String(text)))
+    Some(Value::parse_exact(&text).unwrap_or(Value::String(text)))
 }

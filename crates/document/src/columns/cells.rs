@@ -190,6 +190,7 @@ fn measure(value: &Value, bytes: &mut usize, has_long: &mut bool) {
     match value {
         Value::Null | Value::Bool(_) => {}
         Value::Number(number) => *has_long |= number.abs() >= ROUNDED_MIN,
+        Value::Long(_) => *bytes += ALLOCATION_BYTES,
         Value::String(text) => *bytes += text.len().next_multiple_of(ALLOCATION_BYTES),
         Value::Array(elements) => {
             *bytes += size_of_val(&**elements);

@@ -6,6 +6,7 @@ use super::operand::Operand;
 use super::parse::{self, Parsed};
 use super::{Binding, Parameters, Scope};
 use crate::datum::Datum;
+use crate::exact::{is_long, long_of};
 use crate::input::{Input, Reading, Source};
 
 /// A path that selects at most one value, or a function.
@@ -56,6 +57,26 @@ impl Field {
     #[inline]
     pub(crate) fn value<'a>(&'a self, scope: &Scope<'_, 'a, impl Source<'a>>) -> Datum<'a> {
         self.parsed.root.value(scope, None)
+    }
+
+    /// Calls `put` with its value, whose integers are exact.
+    #[inline]
+    pub(crate) fn put_exact<'a>(&'a self, scope: &Scope<'_, 'a, impl Source<'a>>, put: impl FnOnce(Datum<'_>)) {
+        let root = &self.parsed.root;
+        match self.value(scope) {
+            Datum::Number(number) if is_long(number) => {
+                let sign = if number < 0.0 { "-" } else { "" };
+                let text = root.digits(scope, None).map(|digits| [sign, digits].concat());
+                put(Datum::Compound(&long_of(number, text.as_deref())));
+            }
+            Datum::Compound(value)
+                if value.has_long()
+                    && let Some(spelled) = root.spelled(scope, None) =>
+            {
+                put(Datum::Compound(&value.with_digits(spelled)));
+            }
+            other => put(other),
+        }
     }
 }
 

@@ -107,7 +107,7 @@ impl Query {
             Goal::Page { .. } => None,
             Goal::Ordered { order, .. } => {
                 for ((field, is_descending), scope) in order.fields.iter().zip(scopes) {
-                    put_rank(field.value(&scope), *is_descending, key);
+                    field.put_exact(&scope, |value| put_rank(value, *is_descending, key));
                 }
                 // Most objects of a large set end here.
                 if is_beyond(key) {
@@ -116,9 +116,12 @@ impl Query {
                 order.after.as_ref()
             }
             Goal::Groups { by, total } => {
+                match by.as_ref().and_then(|field| Some((field, scopes.next()?))) {
+                    Some((field, scope)) => field.put_exact(&scope, |value| key::put(value, key)),
+                    None => key::put(Datum::Null, key),
+                }
                 let mut value =
                     |field: &'a super::Field| scopes.next().map_or(Datum::Absent, |scope| field.value(&scope));
-                key::put(by.as_ref().map_or(Datum::Null, &mut value), key);
                 return Place::Group(total.as_ref().and_then(|total| match value(total) {
                     Datum::Number(number) => Some(number),
                     other => {

@@ -7,6 +7,7 @@ use super::{Goal, Query};
 use crate::columns::Chunk;
 use crate::condition::Bound;
 use crate::datum::Datum;
+use crate::exact::is_long;
 
 /// See the module.
 pub(super) struct Sieve<'a> {
@@ -70,6 +71,7 @@ impl<'a> Sieve<'a> {
     pub fn learn_beyond(&mut self, chunk: &Chunk<'_>, row: usize) {
         if let Rest::Ordered { column, sign, beyond } = &mut self.rest
             && let Datum::Number(number) = chunk.value(*column, row)
+            && !is_long(number)
         {
             *beyond = beyond.min(number * *sign);
         }

@@ -12,13 +12,16 @@ fn compare(left: &Value, right: &Value) -> Ordering {
         Value::Null => 0,
         Value::Bool(false) => 1,
         Value::Bool(true) => 2,
-        Value::Number(_) => 3,
+        Value::Number(_) | Value::Long(_) => 3,
         Value::String(_) => 4,
         Value::Array(_) => 5,
         Value::Object(_) => 6,
     };
     match (left, right) {
         (Value::Number(a), Value::Number(b)) => a.partial_cmp(b).unwrap(),
+        (Value::Long(a), Value::Long(b)) => a.cmp(b),
+        (Value::Long(a), Value::Number(b)) => (**a as f64).total_cmp(b),
+        (Value::Number(a), Value::Long(b)) => a.total_cmp(&(**b as f64)),
         (Value::String(a), Value::String(b)) => a.chars().cmp(b.chars()),
         (Value::Array(a), Value::Array(b)) => compare_each(a, b, compare),
         (Value::Object(a), Value::Object(b)) => {
@@ -59,8 +62,15 @@ fn value() -> impl Strategy<Value = Value> {
         select(vec![Value::Null, Value::Bool(false), Value::Bool(true)]),
         select(&[f64::MIN, -1.0, -5e-324, -0.0, 0.0, 5e-324, 1.0, f64::MAX]).prop_map(Value::Number),
         any::<f64>()
-            .prop_filter("finite", |number| number.is_finite())
+            .prop_filter("finite, and no long integer", |number| {
+                number.is_finite() && !(9e15..2e38).contains(&number.abs())
+            })
             .prop_map(Value::Number),
+        (
+            select(&[1 << 54, 8_949_020_000_123_456_780, -89_490_200_001_234_567_890_i128]),
+            -2..3_i128
+        )
+            .prop_map(|(near, offset)| Value::Long(Box::new(near + offset))),
         text().prop_map(Value::String),
     ]
     .boxed();

@@ -60,7 +60,7 @@ fn between(query: &Query) -> Result<Option<KeyRange>, Failure> {
 }
 
 fn json(query: &Query, name: &str) -> Result<Option<Value>, Failure> {
-    let parsed = query.get(name).map(Value::parse).transpose();
+    let parsed = query.get(name).map(Value::parse_exact).transpose();
     parsed.map_err(|error| {
         Failure::parameter(
             name,
