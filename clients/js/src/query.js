@@ -25,17 +25,6 @@ export const QUERY_OPTIONS = [
 ]
 /** Contains the characters that JSON permits and a string of MQTT does not [MQTT-1.5.4]. */
 const UNSAFE = /[\x7f-\x9f\ud800-\uffff]/g
-/** The cause of a doubt about an object that the node has not read. A value of another type just fails its comparison. */
-const TOO_LARGE = /^the query needs more than/
-
-/** @type {(mismatched: number, doubts: Doubt[]) => string | undefined} why a result may lack objects */
-function gapOf(mismatched, doubts) {
-  const large = doubts.find(({ cause }) => TOO_LARGE.test(cause))
-  if (large) return `${large.topic} is too large to judge: ${large.cause}`
-  // A node names only the first doubts.
-  if (mismatched > doubts.length)
-    return `${mismatched} objects cannot be judged, such as ${doubts[0]?.topic}: ${doubts[0]?.cause}`
-}
 
 /**
  * Removes the entries of `removed` and `changed`, and inserts the latter at their indexes, which ascend.
@@ -95,9 +84,11 @@ export class Query extends Subscription {
     const message = JSON.parse(text)
     if (message.error) return this.#fail(message.error)
     const { revision, reset, count, mismatched = 0, removed, groups = [] } = message
-    const { after, doubts = [] } = message
-    const gap = !this.#allowsPartial && gapOf(mismatched, doubts)
-    if (gap) return this.end(new PartialResult(`${this.label}: ${gap}. To accept a part, pass allowPartial`))
+    const { after, doubts = [], too_large: tooLarge } = message
+    if (tooLarge && !this.#allowsPartial) {
+      const advice = 'Select fewer paths, or pass allowPartial to accept a part'
+      return this.end(new PartialResult(`${this.label}: objects that are too large to judge: ${tooLarge}. ${advice}`))
+    }
     const former = this.result ?? EMPTY
     /** @type {{ items: any[], groups: any[], removed_groups?: unknown[] }} totals are doubles in the node too */
     const exact = parseExactly(text, message)

@@ -17,19 +17,6 @@ T = TypeVar("T")
 
 # Contains the characters that JSON permits and a string of MQTT does not [MQTT-1.5.4].
 UNSAFE = re.compile("[\x7f-\x9f\ue000-\U0010ffff]")
-# The cause of a doubt about an object that the node has not read. A value of another type just fails its comparison.
-TOO_LARGE = "the query needs more than"
-
-
-def _gap_of(mismatched: int, doubts: Sequence[Doubt]) -> str | None:
-    """Why a result may lack objects."""
-    if large := next((doubt for doubt in doubts if doubt.cause.startswith(TOO_LARGE)), None):
-        return f"{large.topic} is too large to judge: {large.cause}"
-    # A node names only the first doubts.
-    if mismatched > len(doubts):
-        examples = "".join(f", such as {doubt.topic}: {doubt.cause}" for doubt in doubts[:1])
-        return f"{mismatched} objects cannot be judged{examples}"
-    return None
 
 
 def _updated(
@@ -89,8 +76,9 @@ class Query(Subscription):
         )
         doubts = tuple(Doubt(doubt["topic"], doubt["cause"]) for doubt in update.get("doubts", []))
         count, mismatched = update["count"], update.get("mismatched", 0)
-        if not self._allows_partial and (gap := _gap_of(mismatched, doubts)):
-            return self.end(PartialResult(f"{self._label}: {gap}. To accept a part, pass allow_partial"))
+        if (too_large := update.get("too_large")) and not self._allows_partial:
+            advice = "Select fewer paths, or pass allow_partial to accept a part"
+            return self.end(PartialResult(f"{self._label}: objects that are too large to judge: {too_large}. {advice}"))
         self._show(Result(rows, groups, count, mismatched, update["revision"], doubts, update.get("after")))
 
     def _fail(self, problem: dict[str, Any]) -> None:

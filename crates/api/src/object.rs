@@ -84,6 +84,10 @@ pub struct ObjectGroup {
     pub max: Option<Number>,
 }
 
+const fn is_zero(count: &u64) -> bool {
+    *count == 0
+}
+
 /// Answer to `GET /v1/objects`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct ObjectPage {
@@ -94,7 +98,10 @@ pub struct ObjectPage {
     pub count: Option<u64>,
     /// The number of objects that the query cannot judge: a value has another type, such as `"7"` for a number, or the object is too large.
     pub mismatched: u64,
-    /// The first five of those by topic.
+    /// The number of those that are too large. Unless it is absent, the result may lack objects.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub too_large: u64,
+    /// The first five of the `mismatched` objects by topic.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub doubts: Vec<ObjectDoubt>,
     /// The objects.
@@ -128,6 +135,9 @@ pub struct ObjectEnd {
     /// As in a page.
     pub mismatched: u64,
     /// As in a page.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub too_large: u64,
+    /// As in a page.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub doubts: Vec<ObjectDoubt>,
     /// As in a page.
@@ -157,6 +167,9 @@ pub struct ObjectUpdate {
     pub count: u64,
     /// As in a page.
     pub mismatched: u64,
+    /// As in a page.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub too_large: u64,
     /// As in a page.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub doubts: Vec<ObjectDoubt>,
@@ -212,7 +225,7 @@ impl ObjectUpdate {
             *result = ObjectPage::default();
         }
         (result.revision, result.count, result.mismatched) = (self.revision, Some(self.count), self.mismatched);
-        (result.doubts, result.after) = (self.doubts, self.after);
+        (result.too_large, result.doubts, result.after) = (self.too_large, self.doubts, self.after);
         let removed = self.removed.iter().map(String::as_str);
         place(&mut result.items, removed, self.items, |item| (&item.topic, item.index));
         result.items.iter_mut().for_each(|item| item.index = None);

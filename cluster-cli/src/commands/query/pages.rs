@@ -68,10 +68,10 @@ impl Matches {
     /// Fails if the result may lack objects. Call it after using the others.
     pub(super) fn fail_unless_exact(&self) -> Result<(), CliError> {
         fail_if_partial(self.result.partial)?;
-        if self.result.mismatched > 0 {
-            let objects = counted(self.result.mismatched, "object");
+        if self.result.too_large > 0 {
+            let objects = counted(self.result.too_large, "object");
             return Err(CliError::Failed(format!(
-                "the result is not exact: the query cannot judge {objects}"
+                "the result is not exact: the query needs too much of {objects}; select fewer paths, or use a filter with more levels"
             )));
         }
         if self.have_moved {
@@ -97,6 +97,7 @@ fn at_one_revision(mut call: Call<'_>, limit: Option<u64>, client: &Client) -> R
         whole.doubts.truncate(DOUBTS_MAX);
         whole.next = page.next;
         whole.mismatched += page.mismatched;
+        whole.too_large += page.too_large;
     }
     Ok(whole)
 }

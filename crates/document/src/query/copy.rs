@@ -23,6 +23,7 @@ pub struct ClientCopy {
 struct Summary {
     count: u64,
     mismatched: u64,
+    too_large: u64,
     doubts: Vec<ObjectDoubt>,
     after: Option<String>,
 }
@@ -43,6 +44,7 @@ impl ClientCopy {
         let summary = Summary {
             count: update.count,
             mismatched: update.mismatched,
+            too_large: update.too_large,
             doubts: update.doubts.clone(),
             after: update.after.clone(),
         };
@@ -65,6 +67,7 @@ impl ClientCopy {
         ObjectUpdate {
             count: result.counts.matches,
             mismatched: result.counts.mismatched,
+            too_large: result.counts.too_large,
             doubts: result.doubts().cloned().collect(),
             after: result.after(),
             removed_groups: has_groups.then(Vec::new),

@@ -40,6 +40,8 @@ pub(super) struct Row {
 pub(super) struct Counts {
     pub matches: u64,
     pub mismatched: u64,
+    /// The mismatched objects that are too large.
+    pub too_large: u64,
     /// The matches that are rows, or follow the rows.
     ranked: u64,
 }
@@ -87,6 +89,7 @@ impl Counts {
         Self {
             matches: (share.place != Place::Outside).into(),
             mismatched: share.doubt.is_some().into(),
+            too_large: matches!(share.doubt, Some(Doubt::TooLarge)).into(),
             ranked: matches!(share.place, Place::Row | Place::Beyond).into(),
         }
     }
@@ -96,6 +99,7 @@ impl Counts {
         Some(Self {
             matches: operation(self.matches, other.matches)?,
             mismatched: operation(self.mismatched, other.mismatched)?,
+            too_large: operation(self.too_large, other.too_large)?,
             ranked: operation(self.ranked, other.ranked)?,
         })
     }
@@ -292,6 +296,7 @@ impl Evaluation {
         Ok(ObjectPage {
             count: (!self.is_paged()).then_some(self.counts.matches),
             mismatched: self.counts.mismatched,
+            too_large: self.counts.too_large,
             doubts: self.doubts().cloned().collect(),
             items: rows.map(|row| row.render(None)).collect(),
             groups: matches!(self.query.goal, Goal::Groups { .. }).then(|| groups.collect()),

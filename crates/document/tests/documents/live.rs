@@ -126,6 +126,7 @@ impl Followed {
         if fresh.count.is_none() {
             // A page does not count the objects after it.
             (fresh.count, fresh.mismatched) = (self.copy.count, self.copy.mismatched);
+            fresh.too_large = self.copy.too_large;
             (fresh.doubts, fresh.after) = (self.copy.doubts.clone(), self.copy.after.clone());
         }
         assert_eq!(json!(self.copy), json!(fresh), "{context}");

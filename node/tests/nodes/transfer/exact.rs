@@ -1,6 +1,11 @@
 //! A result is exact, or the command prints what it has and exits with 1.
 
-use banyan_testing::cluster::Cluster;
+use std::collections::BTreeMap;
+
+use banyan_api::url::encode;
+use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
+use banyan_testing::wait;
+use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
 use super::support::{assert_contains, records, run};
@@ -47,19 +52,21 @@ fn an_ordered_query_prints_more_than_one_page() {
 }
 
 #[test]
-fn a_query_fails_if_it_cannot_judge_an_object() {
+fn a_query_fails_if_an_object_is_too_large_to_judge() {
     let cluster = devices(3);
     let query = "query d/+ --where $.state.n>0";
     assert_eq!(run(&cluster, &format!("{query} --count"), "", 0).stdout, "2\n");
-    for state in [json!({ "n": 7, "log": "x".repeat(1_100_000) }), json!({ "n": "7" })] {
-        run(&cluster, "put d/odd/state", &state.to_string(), 0);
-        let counted = run(&cluster, &format!("{query} --count"), "", 1);
-        assert_eq!(counted.stdout, "2\n");
-        assert_contains(&counted.stderr, "d/odd");
-        assert_eq!(json_of(&cluster, query, 1)["items"][1]["topic"], "d/2");
-        let patch = format!(r#"{query} --patch config {{"a":1}} --yes"#);
-        assert_eq!(json_of(&cluster, &patch, 1)["patched"], 2);
-    }
+    run(&cluster, "put d/text/state", r#"{"n":"high"}"#, 0);
+    assert_contains(&run(&cluster, query, "", 0).stderr, "d/text");
+
+    let large = json!({ "n": 7, "log": "x".repeat(1_100_000) });
+    run(&cluster, "put d/large/state", &large.to_string(), 0);
+    let counted = run(&cluster, &format!("{query} --count"), "", 1);
+    assert_eq!(counted.stdout, "2\n");
+    assert_contains(&counted.stderr, "d/large");
+    assert_eq!(json_of(&cluster, query, 1)["items"][1]["topic"], "d/2");
+    let patch = format!(r#"{query} --patch config {{"a":1}} --yes"#);
+    assert_eq!(json_of(&cluster, &patch, 1)["patched"], 2);
 }
 
 #[test]
@@ -164,4 +171,67 @@ fn a_value_that_never_expires_stays_so_after_an_import_and_a_patch() {
         .into_iter()
         .map(|record| record["expires_at"].is_null());
     assert_eq!(Vec::from_iter(lasts), [true, false, false]);
+}
+
+/// Neighbours have the same double. The last three exceed 64 bits.
+const SIMS: [&str; 8] = [
+    "-8949020000123456789",
+    "-8949020000123456788",
+    "8949020000123456787",
+    "8949020000123456788",
+    "8949020000123456789",
+    "89490200001234567891",
+    "89490200001234567892",
+    "89490200001234567893",
+];
+
+/// The texts of the members `name` in the list `list` of the answer to `target`.
+fn texts(cluster: &Cluster, target: &str, list: &str, name: &str) -> Vec<String> {
+    type Members = BTreeMap<String, Box<RawValue>>;
+    let (status, body) = cluster.get(0, target).expect("an answer");
+    assert_eq!(status, 200, "{body}");
+    let answer: Members = serde_json::from_str(&body).unwrap();
+    let items: Vec<Members> = serde_json::from_str(answer[list].get()).unwrap();
+    Vec::from_iter(items.iter().map(|item| item[name].get().to_owned()))
+}
+
+#[test]
+fn long_integers_are_exact_in_orders_groups_and_views() {
+    let cluster = Cluster::start(1, &[]);
+    // The order of the topics is the opposite one.
+    let topics = ["h", "g", "f", "e", "d", "c", "b", "a"].map(|name| format!("sim/{name}"));
+    for (topic, sim) in topics.iter().zip(SIMS) {
+        let value = format!(r#"{{"id":{sim},"ids":[{sim}],"text":"{sim}"}}"#);
+        run(&cluster, &format!("put {topic}"), &value, 0);
+    }
+    let quoted = topics.map(|topic| format!("\"{topic}\""));
+    // The second round reads columns.
+    for field in ["$.id", "number($.text)", "$.ids", "$.id"] {
+        let query = |parameter: &str| format!("/v1/objects?filter=sim/%2B&{parameter}={}", encode(field));
+        assert_eq!(texts(&cluster, &query("order_by"), "items", "topic"), quoted, "{field}");
+        let first = texts(&cluster, &(query("order_by") + "&limit=3"), "items", "topic");
+        assert_eq!(first, quoted[..3], "{field}");
+        let keys = texts(&cluster, &query("group_by"), "groups", "key");
+        let keys = Vec::from_iter(keys.iter().map(|key| key.trim_matches(['[', ']'])));
+        assert_eq!(keys, SIMS, "{field}");
+    }
+    for (name, definition) in [
+        ("declared", json!({ "filter": "sim/+", "key": "$.id" })),
+        ("computed", json!({ "filter": "sim/+", "map": "doc => emit(doc.id)" })),
+    ] {
+        let url = cluster.url(0, &format!("/v1/views/{name}"));
+        ureq::put(url).send(definition.to_string()).expect("a view");
+        let rows = format!("/v1/views/{name}/rows");
+        wait::until("the index", READY_TIMEOUT, || {
+            cluster.get(0, &rows).filter(|(status, _)| *status == 200)
+        });
+        assert_eq!(texts(&cluster, &rows, "items", "key"), SIMS, "{name}");
+        for sim in SIMS {
+            assert_eq!(
+                texts(&cluster, &format!("{rows}?key={sim}"), "items", "key"),
+                [sim],
+                "{name}"
+            );
+        }
+    }
 }

@@ -171,9 +171,10 @@ impl Pages {
         mut remaining: usize,
         writer: Writer,
     ) -> Result<(), Broken> {
-        let (mut mismatched, mut doubts) = (0, Vec::new());
+        let (mut mismatched, mut too_large, mut doubts) = (0, 0, Vec::new());
         loop {
             (remaining, mismatched) = (remaining - page.items.len(), mismatched + page.mismatched);
+            too_large += page.too_large;
             doubts.append(&mut page.doubts);
             doubts.truncate(DOUBTS_MAX);
             // A draining node ends a long stream, which the client continues with the cursor.
@@ -183,6 +184,7 @@ impl Pages {
                 end: true,
                 count: page.count,
                 mismatched,
+                too_large,
                 doubts: std::mem::take(&mut doubts),
                 after: page.after.take(),
                 next: page.next.take(),
