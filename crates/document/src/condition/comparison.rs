@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 use std::collections::HashMap;
 
+use banyan_api::duration;
 use banyan_api::timestamp::parse_date;
 use banyan_core::timestamp::{MICROSECONDS_FROM, parse_timestamp_us};
 
@@ -169,12 +170,19 @@ impl Operator {
     }
 }
 
-/// The value of `operand` for a comparison with `other`. Beside a time it is a time in any form, and becomes microseconds.
+/// The value of `operand` for a comparison with `other`. Beside a time it is a time in any form, and becomes microseconds. Beside
+/// an age, a constant may be a duration such as `"15m"`.
 fn beside<'a, S>(
     scope: &Scope<'_, 'a, S>,
     (operand, value): (&'a Operand, Datum<'a>),
     (other, time): (&Operand, Datum<'_>),
 ) -> Datum<'a> {
+    if let (Operand::Age(_), Datum::String(text)) = (other, value)
+        && operand.is_constant()
+        && let Ok(length) = duration::parse(text)
+    {
+        return Datum::Number(length.as_secs_f64());
+    }
     if !other.is_time() || operand.is_time() || matches!(operand, Operand::Age(_)) {
         return value;
     }
