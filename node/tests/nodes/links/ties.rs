@@ -32,7 +32,10 @@ fn the_later_change_passes_a_sink_a_source_and_a_sync_job() {
                 ok(&here, "sync set site");
                 ok(&there, "sync set site");
                 let remote = there.server().http_addresses()[0];
-                ok(&here, &format!("sync job set both site http://{remote}/couch/site"))
+                ok(
+                    &here,
+                    &format!("sync job set both --database site --remote http://{remote}/couch/site"),
+                )
             }
         };
         for payload in ["open", "closed", "ajar"] {

@@ -169,11 +169,14 @@ fn publish_winner(
     if !has_arrived && old.as_ref().map(Content::of_record) == value {
         return Ok(());
     }
-    let timestamp_us = match draft.document.tree.winner().and_then(|leaf| leaf.rev.value_time_us()) {
-        Some(time_us) => match writer.rows.plausible_timestamp_us(&current) {
-            Some(last_us) if last_us == time_us && wins_tie(writer.rows, value.as_ref(), old.as_ref()) => time_us,
-            last_us => last_us.map_or(time_us, |last_us| time_us.max(last_us + 1)),
-        },
+    let tree = &draft.document.tree;
+    let timestamp_us = match tree.winner().and_then(|leaf| leaf.rev.value_time_us()) {
+        Some(time_us) => {
+            let last_us = writer.rows.plausible_timestamp_us(&current);
+            let tied_us = value.as_ref().filter(|_| writer.rows.level() >= BREAKS_TIES);
+            let tied_us = tied_us.and_then(|value| tied_timestamp_us(tree, value, old.as_ref(), last_us));
+            tied_us.unwrap_or_else(|| last_us.map_or(time_us, |last_us| time_us.max(last_us + 1)))
+        }
         None => writer.rows.stamp(&current),
     };
     let (revision, ordinal) = (writer.rows.next_revision(), 0);
@@ -216,10 +219,21 @@ fn publish_winner(
     Ok(())
 }
 
-/// Whether `value` follows the `old` record by its tie number, so that it needs no later timestamp.
-fn wins_tie(rows: &Rows, value: Option<&Content>, old: Option<&TopicRecord>) -> bool {
-    let is_later = |(value, old): (&Content, &TopicRecord)| tie_of(&value.metadata) > tie_of(&old.metadata());
-    rows.level() >= BREAKS_TIES && value.zip(old).is_some_and(is_later)
+/// The timestamp with which `value`, the winner of `tree`, was written if it has won a tie. `None` unless it follows the `old` record, or
+/// the tombstone, whose timestamp is `last_us`.
+///
+/// The revisions of one timestamp have consecutive times, so the first of them has the timestamp itself.
+fn tied_timestamp_us(tree: &RevTree, value: &Content, old: Option<&TopicRecord>, last_us: Option<u64>) -> Option<u64> {
+    let tie = Some(tie_of(&value.metadata)).filter(|tie| *tie > 0)?;
+    let mut times = tree.path(&tree.winner()?.rev).map_while(Rev::value_time_us);
+    let own_us = times.next()?;
+    let earlier = times.take(tie as usize).zip((0..own_us).rev());
+    let first = earlier
+        .take_while(|(time_us, expected_us)| time_us == expected_us)
+        .last();
+    let first_us = first.map_or(own_us, |(time_us, _)| time_us);
+    let last = last_us.map(|last_us| (last_us, old.map_or(u32::MAX, |old| tie_of(&old.metadata()))));
+    (last < Some((first_us, tie))).then_some(first_us)
 }
 
 /// The outcome of a write that is refused, or brings nothing new.

@@ -1,6 +1,7 @@
 //! Sums up the numbers of a topic by steps of time.
 
 use banyan_api::past::PastStep;
+use banyan_core::control::tie_of;
 use banyan_core::keyspace::TopicRecord;
 use banyan_core::topic::TopicName;
 use banyan_document::{Document, Path, Value};
@@ -46,13 +47,19 @@ impl Steps {
             step.max = step.max.max(number);
             // JSON has no infinity.
             step.sum = (step.sum + number).clamp(f64::MIN, f64::MAX);
-            // As between writes, the payload decides a tie, so the order of arrival does not.
-            if self.latest.as_ref().is_none_or(|latest| {
-                (latest.timestamp_us(), latest.payload_bytes()) <= (record.timestamp_us(), record.payload_bytes())
-            }) {
+            if self.latest.as_ref().is_none_or(|latest| rank(latest) <= rank(record)) {
                 step.last = number;
                 self.latest = Some(record.clone());
             }
         }
     }
+}
+
+/// The order of writes, which does not depend on the direction in which they are read.
+fn rank(record: &TopicRecord) -> (u64, u32, &[u8]) {
+    (
+        record.timestamp_us(),
+        tie_of(&record.metadata()),
+        record.payload_bytes(),
+    )
 }
