@@ -130,6 +130,14 @@ pub enum Bug {
     UnmarkedRepetition,
     /// A client's write loses against a greater payload with the same timestamp.
     UnbrokenTie,
+    /// A group without a limit of deliveries repeats a failing message for ever.
+    EndlessFailures,
+    /// A value that a keep rule has made is replayed although the rule does not say so.
+    ReplayedCommand,
+    /// A value replaces a document together with its attachments.
+    DroppedAttachments,
+    /// The presence of an offline user expires.
+    ExpiringPresence,
 }
 
 #[cfg(all(feature = "planted-bugs", not(debug_assertions)))]

@@ -34,6 +34,8 @@ pub(super) struct Logged {
     pub(super) expires: bool,
     /// Whether `keep clean` has made the deletion.
     pub(super) is_withdrawal: bool,
+    /// Whether a keep rule has made the value, and no ordinary subscription gets it.
+    pub(super) is_withheld: bool,
     /// Whether an alert has written the value.
     pub(super) is_alert: bool,
     /// The user that a value names.
@@ -92,6 +94,7 @@ impl Logged {
             qos: 0,
             expires: false,
             is_withdrawal: false,
+            is_withheld: false,
             is_alert: false,
             user: None,
             dead_topic: None,
@@ -103,6 +106,7 @@ impl Logged {
                 bytes: (plain.topic.len() + record.metadata_bytes().len() + record.payload_bytes().len()) as u64,
                 qos: *qos,
                 expires: record.expires_at_us().is_some(),
+                is_withheld: record.is_withheld(),
                 is_alert: record.alert().is_some(),
                 user: record.user().map(str::to_owned),
                 dead_topic: record.metadata().user_property("dead-topic").map(str::to_owned),

@@ -266,8 +266,18 @@ impl Client<'_> {
 
     /// Connects to any node.
     pub(super) async fn connect(&mut self, client_id: &str, options: SessionOptions) -> Result<MqttClient, MqttError> {
-        let (address, token) = (mqtt_address(self.any_node()), self.login.token());
-        let (mqtt, _) = MqttClient::resume(&self.world.net, &address, client_id, token, options, TIMEOUT).await?;
+        self.connect_with(client_id, options, &[]).await
+    }
+
+    /// As [`connect`](Self::connect), with the user properties `controls`.
+    pub(super) async fn connect_with(
+        &mut self,
+        client_id: &str,
+        options: SessionOptions,
+        controls: &[&'static str],
+    ) -> Result<MqttClient, MqttError> {
+        let (address, login) = (mqtt_address(self.any_node()), (client_id, self.login.token()));
+        let (mqtt, _) = MqttClient::resume_with(&self.world.net, &address, login, options, controls, TIMEOUT).await?;
         Ok(mqtt)
     }
 }

@@ -25,6 +25,8 @@ pub(super) enum Form {
     Expiring,
     /// A write with an old timestamp.
     Late,
+    /// A write with the same timestamp as all others of its topic.
+    Tied,
 }
 
 impl Form {
@@ -35,6 +37,7 @@ impl Form {
             0..3 if kind != Kind::Devices => Self::Qos0,
             3..5 => Self::Expiring,
             5 => Self::Late,
+            6..8 => Self::Tied,
             _ => Self::Plain,
         }
     }
@@ -58,8 +61,12 @@ pub(super) fn readers_of(fleet: &Fleet, topic: &str) -> Vec<Reader> {
 
 fn topic_of(serial: Serial, kind: Kind, random: &mut StdRng) -> String {
     let Serial { client, counter } = serial;
-    // Other values would replace most before they expire.
-    let own = (Form::of(serial, kind) == Form::Expiring).then(|| format!("x{}", counter % 50));
+    let own = match Form::of(serial, kind) {
+        // Other values would replace most before they expire.
+        Form::Expiring => Some(format!("x{}", counter % 50)),
+        Form::Tied => Some("tied".to_owned()),
+        _ => None,
+    };
     match (kind, random.random_range(0..=DEVICES)) {
         (Kind::Sinks, _) => format!("data/{client}/{}", own.unwrap_or_else(|| (counter % 20).to_string())),
         (Kind::Workers, _) => format!(
@@ -97,10 +104,14 @@ pub(super) async fn run(fleet: &Fleet, client: u32) {
 async fn publish(fleet: &Fleet, mqtt: &mut MqttClient, serial: Serial, random: &mut StdRng) -> Result<(), MqttError> {
     let (is_reading, form) = (!is_command(serial, fleet.kind), Form::of(serial, fleet.kind));
     let topic = topic_of(serial, fleet.kind, random);
-    let retain = random.random_ratio(1, 3) || form == Form::Late;
+    let (has_timestamp, is_delivered) = (
+        matches!(form, Form::Late | Form::Tied),
+        matches!(form, Form::Plain | Form::Tied),
+    );
+    let retain = random.random_ratio(1, 3) || has_timestamp;
     let packet_id = (serial.counter % 1_000) as u16 + 1;
     let mut metadata = MetadataBuilder::new();
-    if form == Form::Late {
+    if has_timestamp {
         metadata.user_property("timestamp", "1000000000");
     }
     mqtt.send(&Packet::Publish(Box::new(Publish {
@@ -132,14 +143,14 @@ async fn publish(fleet: &Fleet, mqtt: &mut MqttClient, serial: Serial, random: &
         return Err(MqttError::Refused(received.reason));
     }
     // Only I-35 covers the others, but a sink sends a value also after its expiry.
-    if form == Form::Plain || form == Form::Expiring && retain && fleet.kind == Kind::Sinks {
+    if is_delivered || form == Form::Expiring && retain && fleet.kind == Kind::Sinks {
         // An event that no session stores may have no revision, but all of these have subscribers.
         let revision = number_property(&received.user_properties, "revision").expect("a revision in PUBREC");
         fleet
             .ledger
             .borrow_mut()
             .on_acknowledged(serial, revision, &readers_of(fleet, &topic));
-        if retain && form == Form::Plain && fleet.kind == Kind::Sinks {
+        if retain && is_delivered && fleet.kind == Kind::Sinks {
             fleet.copy.borrow_mut().on_acknowledged(topic, revision);
         }
     }

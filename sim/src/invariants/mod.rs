@@ -81,6 +81,7 @@
 //! | I-95 | no link stays stopped after the faults; a refusal of everything makes no dead letters | the same |
 //! | I-96 | an alert is raised once and cleared once, each time with a cause in the values; an outage is no such cause | the scenarios `alerts` and `combined` |
 //! | I-97 | in a healthy cluster, each alert topic follows its values within 2 s, also after a client has written it | the same |
+//! | I-98 | a change wins a tie; a failing job becomes a dead letter; attachments and the presence of users stay | the scenario `combined` |
 //! | membership | nodes at the same log index have the same membership | every moment |
 //! | goals | the membership reaches the desired one after healing | the end of the [run](crate::run) |
 //! | refused | refused requests have no effect | history |

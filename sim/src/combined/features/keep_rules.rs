@@ -5,11 +5,13 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use banyan_core::command::Operation;
+use banyan_core::feature::WITHHOLDS_KEPT_VALUES;
 use banyan_core::state::Outcome;
 use futures_util::future::LocalBoxFuture;
 use rand::RngExt;
 use serde_json::{Value, json};
 
+use super::losses::COMMAND;
 use super::{Feature, Kind};
 use crate::combined::Breach;
 use crate::combined::journal::{Entry, Form, Journal, Logged, Published, is_event_only};
@@ -35,6 +37,8 @@ pub(super) const KIND: Kind = Kind {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Effect {
     Value,
+    /// A value that is not replayed.
+    Withheld,
     Event,
     /// A merged copy in `ROOT/DEVICE/twin`.
     Twin,
@@ -43,12 +47,13 @@ enum Effect {
 }
 
 /// The name, the filter and the effect of each rule.
-const RULES: [(&str, &str, Effect); 5] = [
+const RULES: [(&str, &str, Effect); 6] = [
     ("states", "+/+/state", Effect::Value),
     ("limits", "+/+/limits", Effect::Value),
     ("events", "+/+/event", Effect::Event),
     ("twins", "+/+/raw", Effect::Twin),
     ("authors", "+/+/limits", Effect::ByUser),
+    ("commands", COMMAND, Effect::Withheld),
 ];
 
 #[derive(Default)]
@@ -84,7 +89,10 @@ impl Feature for KeepRules {
                             rule["follow_deletes"] = true.into();
                         }
                         Effect::Value => rule["replay"] = true.into(),
-                        Effect::ByUser => {}
+                        Effect::Withheld if world.journal.borrow().state().feature_level() < WITHHOLDS_KEPT_VALUES => {
+                            continue;
+                        }
+                        Effect::Withheld | Effect::ByUser => {}
                     }
                     operator
                         .insist("PUT", &format!("/v1/keeps/{name}?confirm=true"), &rule)
@@ -166,7 +174,7 @@ impl Feature for KeepRules {
 /// The fields that a rule has in common with the request that deletes its values.
 fn rule_of(filter: &str, effect: Effect) -> Value {
     match effect {
-        Effect::Value | Effect::Event => json!({ "filter": filter }),
+        Effect::Value | Effect::Withheld | Effect::Event => json!({ "filter": filter }),
         Effect::Twin => json!({ "filter": filter, "to": "%1/%2/twin" }),
         Effect::ByUser => json!({ "filter": filter, "to": "%1/%u/last" }),
     }
@@ -200,14 +208,17 @@ impl Message<'_> {
             .iter()
             .filter(|(name, filter, _)| active.contains(*name) && matches(filter, topic));
         let has = |effect| rules.clone().any(|(_, _, other)| *other == effect);
-        let is_kept = has(Effect::Value) && !is_retained && !self.is_event_only;
+        let is_kept = (has(Effect::Value) || has(Effect::Withheld)) && !is_retained && !self.is_event_only;
         let is_full = is_kept && journal.lacks_room(topic, *bytes, own.revision - 1);
         let form = if *is_retained || is_kept && !is_full {
             Form::Value
         } else {
             Form::Event
         };
-        if own.form != form || own.qos == 0 && (has(Effect::Value) || has(Effect::Event)) {
+        let is_withheld = form == Form::Value && is_kept && has(Effect::Withheld);
+        if (own.form, own.is_withheld) != (form, is_withheld)
+            || own.qos == 0 && (has(Effect::Value) || has(Effect::Event))
+        {
             return Err(format!("has become {own:?}"));
         }
         world.count(if is_full { UNKEPT } else { KEPT }, is_kept.into());

@@ -11,6 +11,7 @@ mod keep_rules;
 mod large_values;
 mod link_sink;
 mod little_memory;
+mod losses;
 mod operations;
 mod presence;
 mod queries;
@@ -46,6 +47,7 @@ pub(super) const FEATURES: &[Kind] = &[
     quotas::KIND,
     keep_rules::KIND,
     writes::KIND,
+    losses::KIND,
     deny_rules::KIND,
     large_values::KIND,
     expiry::KIND,

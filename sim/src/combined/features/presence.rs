@@ -1,5 +1,8 @@
 //! The presence of all clients is written into the common subtree, where quotas, lists and sessions meet it.
 
+use std::cell::Cell;
+
+use banyan_core::feature::KEEPS_PRESENCE;
 use futures_util::future::LocalBoxFuture;
 use serde_json::json;
 
@@ -17,15 +20,24 @@ pub(super) const KIND: Kind = Kind {
     share: 0.4,
     events: &[CHANGES],
     adapt: |_| {},
-    create: |_| Box::new(Presence),
+    create: |_| Box::<Presence>::default(),
 };
 
-struct Presence;
+#[derive(Default)]
+struct Presence {
+    /// Whether the entries from now on keep the presence of offline users.
+    has_risen: Cell<bool>,
+}
+
+const fn is_by_user(world: &World) -> bool {
+    world.seed % 4 == 1 || world.seed % 16 == 8
+}
 
 impl Feature for Presence {
     fn run<'a>(&'a self, world: &'a World) -> LocalBoxFuture<'a, ()> {
         Box::pin(async {
-            let setting = json!({ "topic": format!("{PRESENCE}/%c"), "keep_s": 3_600 });
+            let level = if is_by_user(world) { "%u" } else { "%c" };
+            let setting = json!({ "topic": format!("{PRESENCE}/{level}"), "keep_s": 3_600 });
             world.operator("presence").insist("PUT", "/v1/presence", &setting).await;
         })
     }
@@ -36,7 +48,15 @@ impl Feature for Presence {
             .changes_of(entry)
             .iter()
             .filter(|change| is_within(PRESENCE, &change.topic));
-        world.count(CHANGES, changes.count() as u64);
+        for change in changes {
+            world.count(CHANGES, 1);
+            // The topic of a removed user expires, but the operator is never removed.
+            let must_stay = is_by_user(world) && change.topic.ends_with("/admin");
+            if must_stay && change.expires && self.has_risen.get() {
+                return Err(("I-98", format!("the presence of an offline user expires: {change:?}")));
+            }
+        }
+        self.has_risen.set(journal.state().feature_level() >= KEEPS_PRESENCE);
         Ok(())
     }
 }

@@ -3,12 +3,12 @@
 //! | last level of a topic | message |
 //! |---|---|
 //! | `value`, `event`, `twin` | without retain; a keep rule makes it a value, a stored event, or a merged copy |
-//! | `setN` | retained, and sometimes a deletion. `N` rises, since later writes would repair a stale value |
+//! | `setN` | retained, and sometimes a deletion. `N` rises, since later writes would repair a stale value. In a cluster, those with an even `N` all have one timestamp |
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_core::metadata::Metadata;
+use banyan_core::metadata::MetadataBuilder;
 use banyan_mqtt::QoS;
 use banyan_mqtt::packet::{Packet, Publish};
 use rand::RngExt;
@@ -127,8 +127,13 @@ impl<'a> Device<'a> {
     fn message(&mut self, root: &str, kind: &str, qos: QoS) -> Publish {
         self.count += 1;
         let (mut kept, mut payload) = (format!("{root}/{kind}"), payload(self.place, self.count));
+        let mut metadata = MetadataBuilder::new();
         if kind == "set" {
-            kept = format!("{kept}{}", simulated_us() / TURNOVER_US + self.rng.random_range(0..3));
+            let number = simulated_us() / TURNOVER_US + self.rng.random_range(0..3);
+            kept = format!("{kept}{number}");
+            if number.is_multiple_of(2) && self.place != FAR {
+                metadata.user_property("banyan-timestamp", "1000000000");
+            }
             if self.rng.random_bool(0.15) {
                 payload.clear();
             }
@@ -155,7 +160,7 @@ impl<'a> Device<'a> {
             message_expiry_s: None,
             topic_alias: None,
             subscription_ids: Vec::new(),
-            metadata: Metadata::default(),
+            metadata: metadata.build().expect("valid properties"),
             payload: payload.into(),
         }
     }

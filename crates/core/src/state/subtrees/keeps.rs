@@ -264,7 +264,7 @@ impl Writer<'_> {
         // One rule that replays is enough: its owner has a device that needs the value.
         let mut storing = matching.iter().filter(|(_, rule)| rule.stores_in_place());
         let mark = match is_event {
-            true if storing.all(|(_, rule)| rule.withholds) => KeepMark::Withheld,
+            true if storing.all(|(_, rule)| rule.withholds) && !planted(Bug::ReplayedCommand) => KeepMark::Withheld,
             true => KeepMark::Kept,
             false => KeepMark::None,
         };

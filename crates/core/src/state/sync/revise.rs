@@ -8,6 +8,7 @@ use crate::keyspace::TopicRecord;
 use crate::keyspace::sync::{Document, Subtree, Table};
 use crate::keyspace::topic::topic_of_stored;
 use crate::limits::DOCUMENT_COST_BYTES;
+use crate::planted::{Bug, planted};
 use crate::state::rows::{Rows, TopicKey};
 use crate::state::subtrees::{Subtrees, stored_surplus};
 use crate::state::topics::{Current, Topics};
@@ -183,7 +184,7 @@ fn add_value(rows: &mut Rows, draft: &mut Draft, record: &TopicRecord) -> Result
         }
         let former = leaf_content(rows, draft, &winner)?;
         // Writers of topics cannot see attachments, so only a deletion removes them.
-        if !was_deleted && rows.level() >= KEEPS_ATTACHMENTS {
+        if !was_deleted && rows.level() >= KEEPS_ATTACHMENTS && !planted(Bug::DroppedAttachments) {
             content.attachments.clone_from(&former.attachments);
         }
         if !draft.document.is_rolled_back(&draft.database) && former == content {

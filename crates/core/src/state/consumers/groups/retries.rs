@@ -17,6 +17,7 @@ use crate::dead_letter::{Failure, LetterCause};
 use crate::feature::LIMITS_FAILURES;
 use crate::keyspace::group::{Retry, retry_key};
 use crate::limits::{GROUP_PAUSE_MAX_US, GROUP_PAUSE_MIN_US, GROUP_REPORTED_FAILURES_MAX, GROUP_SUSPECT_DELIVERIES};
+use crate::planted::{Bug, planted};
 use crate::position::MessagePosition;
 use crate::state::consumers::Consumers;
 use crate::state::former::{HAS_GROUP_POLICIES, SENDS_UNRECORDED};
@@ -89,7 +90,9 @@ impl Group {
     /// count: any other message may have caused them.
     fn is_last_report(&self, position: MessagePosition) -> bool {
         let has_limit = self.policy().is_some_and(|policy| policy.max_deliveries.is_some());
-        !has_limit && self.retry_of(position).reported >= GROUP_REPORTED_FAILURES_MAX - 1
+        !has_limit
+            && !planted(Bug::EndlessFailures)
+            && self.retry_of(position).reported >= GROUP_REPORTED_FAILURES_MAX - 1
     }
 
     /// A message whose pause has ended at `now_us`, or began before log time was set back.

@@ -19,6 +19,7 @@ use crate::keyspace::Session;
 use crate::keyspace::presence::{PRESENCE_KEY, PresenceRow, PresenceTopic, encode_count, parse_count};
 use crate::limits::SESSION_CHUNK_MAX;
 use crate::metadata::Metadata;
+use crate::planted::{Bug, planted};
 use crate::security::{Credential, Directory, Subject};
 use crate::state::access::Access;
 use crate::state::consumers::Consumers;
@@ -337,6 +338,7 @@ impl Writer<'_> {
         // Only identifiers that clients choose freely make ever new topics. The topic of a removed user has no reason to stay.
         let is_lasting = self.rows.level() >= KEEPS_PRESENCE
             && !matches!(attendance, Attendance::Removed)
+            && !planted(Bug::ExpiringPresence)
             && (client.is_fixed || setting.is_some_and(|setting| !setting.is_by_client()));
         let never_expires = is_online || is_lasting;
         let put = Put {
