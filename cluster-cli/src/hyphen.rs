@@ -107,7 +107,7 @@ mod tests {
             assert!(put.contains(&format!("value: Some({number:?})")), "{put}");
             let put = parsed(&["put", "t", number, "--expiry", "60", "-o", "json"]).unwrap();
             assert!(
-                put.contains("expiry: Some(60)") && put.contains(&format!("value: Some({number:?})")),
+                put.contains(r#"expiry: Some("60")"#) && put.contains(&format!("value: Some({number:?})")),
                 "{put}"
             );
         }

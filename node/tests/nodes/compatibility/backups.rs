@@ -92,6 +92,8 @@ fn the_dump_of_each_release_applies() {
         ok(&cluster, &[0], &format!("apply --yes {}", file.display()));
         let line = format!("--login {} dump", ADMIN.0);
         let again = releases::run(banyanctl::program(), &cluster, &line, ADMIN.1);
+        // A new rule replays only if its file says so.
+        let again = again.replace("replay = false\n", "");
         let [mut dump, again] = [dump, again].map(|text| text.parse::<Table>().expect("TOML"));
         assert!(dump.contains_key("sinks") && dump.contains_key("users"), "{dump}");
         if level == 6 {

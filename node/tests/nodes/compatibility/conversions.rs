@@ -206,6 +206,33 @@ fn the_setting_proxy_needs_level_8() {
 
 #[test]
 #[ignore = "needs released programs"]
+fn a_keep_rule_of_0_6_goes_on_replaying_and_its_webhook_gets_late_readings() {
+    let (cluster, hook) = (of_0_6(&[]), Hook::start());
+    send(&cluster, "PUT", "keeps/k", &json!({ "filter": "kept/#" }));
+    send(&cluster, "PUT", "sinks/s", &json!({ "filters": ["a"], "to": hook.url }));
+    let check = || {
+        assert_eq!(get(&cluster, "keeps/k")["replay"], true);
+        let file = format!(
+            "[keeps.k]\nfilter = 'kept/#'\n[sinks.s]\nfilters = ['a']\nto = '{}'",
+            hook.url
+        );
+        assert_eq!(apply(&cluster, &file).stdout, "no changes\n");
+    };
+    upgrade(&cluster, &[], check, || {});
+    for line in ["put a new", "put a old --timestamp -1h", "put a last"] {
+        ok(&cluster, &[0], line);
+    }
+    let items = hook.take_through("payload", "last");
+    assert!(
+        items
+            .iter()
+            .any(|item| item["payload"] == "old" && item["late"] == true),
+        "{items:?}"
+    );
+}
+
+#[test]
+#[ignore = "needs released programs"]
 fn a_sink_of_0_4_goes_on_verifying_its_server() {
     let stranger = Database::start(Some(&Authority::new("theirs").issue("stranger", &[SERVER])), SCRAM);
     let (cluster, to) = (

@@ -144,9 +144,13 @@ fn conflicts_with_other_definitions_are_found_before_the_first_change() {
 
 #[test]
 fn a_refusal_of_the_node_has_its_line_too() {
-    // Once there is an administrator, the mode needs credentials.
-    let file = "[users.root]\nroles = ['admin']\ncertificate = true\n[security]\nmode = 'enforce'";
-    let ran = Site::new().apply(file, "--yes", 1);
-    assert_contains(&ran.stderr, "f.toml, line 4: security: ");
+    // Once there is an administrator, the mode needs its login, which is not valid from here.
+    let root = "roles = ['admin']\npassword = { file = 'root', generate = true }\nnetworks = ['10.0.0.0/8']";
+    let ran = Site::new().apply(
+        &format!("[users.root]\n{root}\n[security]\nmode = 'enforce'"),
+        "--yes",
+        1,
+    );
+    assert_contains(&ran.stderr, "f.toml, line 5: security: ");
     assert_contains(&ran.stderr, "stopped after 1 of 2 changes");
 }

@@ -95,7 +95,7 @@ fn a_revert_leaves_presence_out_and_marks_cut_values() {
         json!([{ "topic": "plant/device/note", "now": "short", "then": then }])
     );
     assert_eq!(
-        run(&cluster, &format!("history revert # --to {before} --yes"))["written"],
+        run_with_code(&cluster, &format!("history revert # --to {before} --yes"), 1)["written"],
         1
     );
     assert_online(&cluster, &[]);

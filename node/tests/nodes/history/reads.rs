@@ -110,7 +110,7 @@ fn each_read_as_of_a_revision_equals_the_read_at_that_revision() {
         "list --prefix plant --where $>1",
         "list --count",
         "children plant",
-        "export",
+        "export --filter plant/#",
     ];
     let (then, list) = (
         reads.map(|line| banyanctl::ok(&cluster, &[0], line)),

@@ -43,8 +43,18 @@ fn an_older_value_loses_however_its_timestamp_is_written() {
     }
     let message = br#"{"topic":"t","retain":true,"payload":"old"}"#;
     superseded(node.call("POST", "/v1/publish", &[("Banyan-Timestamp", "5")], message));
-    superseded(node.call("PUT", "/v1/topics/t", &[(USER_PROPERTY, "timestamp=5")], b"old"));
-    superseded(node.call("DELETE", "/v1/topics/t", &[(USER_PROPERTY, "timestamp=5")], b""));
+    superseded(node.call(
+        "PUT",
+        "/v1/topics/t",
+        &[(USER_PROPERTY, "timestamp=1700000000")],
+        b"old",
+    ));
+    superseded(node.call(
+        "DELETE",
+        "/v1/topics/t",
+        &[(USER_PROPERTY, "timestamp=1700000000")],
+        b"",
+    ));
     assert_eq!(node.get("/v1/topics/t").text(), "new");
 }
 
@@ -402,7 +412,7 @@ fn operations_of_a_transaction_take_details_and_refuse_conditions() {
     let run = |operation: Value| post(&node, "/v1/transactions", &json!({ "then": [operation] }));
     for operation in [
         json!({ "put": { "topic": "t", "json": 1, "properties": { "user_properties": [["banyan-if-absent", "on"]] } } }),
-        json!({ "put": { "topic": "t", "json": 1, "properties": { "user_properties": [["timestamp", "5"]] } } }),
+        json!({ "put": { "topic": "t", "json": 1, "properties": { "user_properties": [["timestamp", "1700000000"]] } } }),
         json!({ "put": { "topic": "t", "json": 1, "timestamp": 5 } }),
         json!({ "delete": { "topic": "t", "if_revision": 9 } }),
     ] {

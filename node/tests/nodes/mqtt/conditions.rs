@@ -2,7 +2,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use banyan_mqtt::packet::{Ack, ProtocolVersion, Publish};
+use banyan_mqtt::packet::{Ack, Publish};
 use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::{Client, ConnectOptions, SubscribeOptions, number_property};
 use banyan_testing::packets::{event, number, state, with_properties};
@@ -91,8 +91,8 @@ fn invalid_conditions_are_refused() {
             &[("banyan-if-absent", ""), ("banyan-if-present", "")],
             "condition-invalid: ",
         ),
-        (&[("timestamp", "-1")], "timestamp-invalid: "),
-        (&[("timestamp", "99999999999999999999")], "timestamp-ahead: "),
+        (&[("banyan-timestamp", "-1")], "timestamp-invalid: "),
+        (&[("banyan-timestamp", "99999999999999999999")], "timestamp-ahead: "),
     ] {
         let text = refused(&mut client, with_properties(state("bad", "x"), properties));
         assert!(text.starts_with(begins), "{text}");
@@ -107,19 +107,6 @@ fn invalid_conditions_are_refused() {
     let publish = client.expect("bad", "x");
     assert_eq!(publish.metadata.user_property("if-revision"), Some("x"));
     assert_eq!(publish.metadata.user_property("timestamp"), Some("-1"));
-}
-
-/// 3.1.1 has no reason codes: a PUBLISH that would be refused is acknowledged and ignored.
-/// Shows 3.1.1 [MQTT-3.3.5-2].
-#[test]
-fn condition_failures_for_mqtt_3_1_1_clients() {
-    let node = Node::start();
-    let mut old = node.client_of(ProtocolVersion::V3, "old");
-    old.put(state("a\u{1}b", "x"));
-    old.put(state("$SYS/x", "x"));
-    old.follow("#");
-    old.put(event("fence", ""));
-    old.expect("fence", "");
 }
 
 fn seconds(since_epoch: f64) -> String {
@@ -153,14 +140,11 @@ fn newest_timestamp_wins() {
     // Repeating the same write changes nothing.
     let again = other.put(at("2", "1490347944.000002"));
     assert_eq!((revision(&again), superseded(&again)), (revision(&second), None));
-    // A tie: the greater payload wins.
-    let lesser = other.put(at("1", "1490347944.000002"));
-    assert_eq!(superseded(&lesser), Some(revision(&second)));
-    let greater = other.put(at("3", "1490347944.000002"));
-    assert_eq!(superseded(&greater), None);
-    // A deletion has a timestamp too; a value with the same timestamp wins over it.
-    let tied = one.put(at("", "1490347944.000002"));
-    assert_eq!(superseded(&tied), Some(revision(&greater)));
+    // The later change wins a tie, also a deletion.
+    for payload in ["1", "3", ""] {
+        assert_eq!(superseded(&other.put(at(payload, "1490347944.000002"))), None);
+    }
+    other.put(at("3", "1490347944.000002"));
     let deleted = one.put(at("", "1490347944.000003"));
     let late = other.put(at("late", "1490347944.0000029"));
     assert_eq!(superseded(&late), Some(revision(&deleted)));
@@ -172,6 +156,9 @@ fn newest_timestamp_wins() {
 
     for (payload, timestamp) in [
         ("2", Some("1490347944.000002")),
+        ("1", Some("1490347944.000002")),
+        ("3", Some("1490347944.000002")),
+        ("", Some("1490347944.000002")),
         ("3", Some("1490347944.000002")),
         ("", Some("1490347944.000003")),
         ("4", Some("1490347944.000003")),
@@ -211,7 +198,7 @@ fn timestamp_unit_is_inferred_from_magnitude() {
 fn future_and_invalid_timestamps_are_refused() {
     let node = Node::start();
     let mut client = node.annotated("client");
-    let ahead = with_properties(state("t", "ahead"), &[("timestamp", &seconds(now() + 3600.0))]);
+    let ahead = with_properties(state("t", "ahead"), &[("banyan-timestamp", &seconds(now() + 3600.0))]);
     let text = refused(&mut client, ahead);
     assert!(text.starts_with("timestamp-ahead: 3"), "{text}");
     client.put(with_properties(

@@ -60,7 +60,10 @@ fn a_message_becomes_a_value_and_its_subscribers_get_it_once() {
     assert_eq!(ctl(&nodes[2], "list other/#").stderr, "");
 
     ok(&nodes[1], "history set all tele/#");
-    ok(&nodes[1], "keep set readings tele/# --skip tele/+/RESULT --expiry 1h");
+    ok(
+        &nodes[1],
+        "keep set readings tele/# --replay --skip tele/+/RESULT --expiry 1h",
+    );
     assert_eq!(ctl(&nodes[1], "list tele/#").stderr, "");
     let sent = [
         ("tele/a/SENSOR", "1"),
@@ -86,7 +89,10 @@ fn a_message_becomes_a_value_and_its_subscribers_get_it_once() {
     assert_eq!(counts(&nodes[0], "readings"), (2, json!({ "empty": 1 })));
 
     // The same rule again changes nothing.
-    ok(&nodes[0], "keep set readings tele/# --skip tele/+/RESULT --expiry 3600");
+    ok(
+        &nodes[0],
+        "keep set readings tele/# --replay --skip tele/+/RESULT --expiry 3600",
+    );
     assert!(ok(&nodes[0], "keep list").contains("1 empty"));
     ok(&nodes[1], "keep delete readings");
     send(&mut device, [reading("tele/a/SENSOR", "after")]);
@@ -219,8 +225,8 @@ fn retained_messages_are_copied_with_their_time_but_transactions_are_not() {
     let node = Node::start();
     ok(&node, "keep set mirror a/+ --to b/%2");
     let mut device = node.client("device");
-    device.put(with_properties(state("a/1", "new"), &[("timestamp", "2000")]));
-    device.put(with_properties(state("a/1", "old"), &[("timestamp", "1000")]));
+    device.put(with_properties(state("a/1", "new"), &[("banyan-timestamp", "2000")]));
+    device.put(with_properties(state("a/1", "old"), &[("banyan-timestamp", "1000")]));
     device.put(with_properties(event("a/2", "once"), &[("banyan-write-id", "1")]));
     device.put(with_properties(event("a/2", "once"), &[("banyan-write-id", "1")]));
     device.put(transaction(
@@ -254,7 +260,7 @@ fn a_rule_that_would_repeat_commands_needs_a_confirmation() {
     let mut valve = nodes[2].connect(&options);
     valve.follow("home/7/do");
     valve.disconnect();
-    let refused = ctl(&nodes[0], "keep set all home/#");
+    let refused = ctl(&nodes[0], "keep set all home/# --replay");
     assert_eq!(refused.code, 2);
     for (text, is_named) in [
         ("home/plug/cmnd/#", true),
@@ -265,10 +271,11 @@ fn a_rule_that_would_repeat_commands_needs_a_confirmation() {
         assert_eq!(refused.stderr.contains(text), is_named, "{text}");
     }
     for options in [
-        "--skip home/+/cmnd/# --skip home/+/do",
+        "",
+        "--replay --skip home/+/cmnd/# --skip home/+/do",
         "--events",
         "--to copy/%t",
-        "--yes",
+        "--replay --yes",
     ] {
         ok(&nodes[0], &format!("keep set all home/# {options}"));
     }

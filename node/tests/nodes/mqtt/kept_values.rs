@@ -21,7 +21,10 @@ fn paste(node: &Node, ran: &Ran) -> String {
     let mut lines = ran.stderr.lines().map(str::trim_start);
     let line = lines.find(|line| line.starts_with("banyanctl keep clean"));
     let output = Command::new("/bin/sh")
-        .args(["-c", &format!("{} --yes", line.expect("a command"))])
+        .args([
+            "-c",
+            &line.expect("a command").replacen("keep clean", "keep clean --yes", 1),
+        ])
         .env("PATH", banyanctl::program().parent().unwrap())
         .env("BANYAN_ENDPOINT", endpoint(node))
         .output()
@@ -33,7 +36,7 @@ fn paste(node: &Node, ran: &Ran) -> String {
 #[test]
 fn a_command_that_was_kept_by_mistake_is_named_and_deleted_without_a_message_to_the_device() {
     let node = Node::start();
-    ok(&node, "keep set home home/#");
+    ok(&node, "keep set home home/# --replay");
     let mut app = node.client("app");
     send(
         &mut app,
@@ -52,7 +55,7 @@ fn a_command_that_was_kept_by_mistake_is_named_and_deleted_without_a_message_to_
     copy.subscribed(&SubscribeOptions::new("home/garage/do").property("banyan-marker", "on"));
     copy.expect("home/garage/do", "OPEN");
 
-    let changed = ctl(&node, "keep set home home/# --skip home/+/do");
+    let changed = ctl(&node, "keep set home home/# --replay --skip home/+/do");
     assert!(changed.code == 0 && changed.stderr.contains("has left 1 value,"));
     assert!(changed.stderr.contains("\n  home/garage/do\n") && !changed.stderr.contains("blind"));
     assert_eq!(value(&node, "home/garage/do").as_deref(), Some("OPEN"));

@@ -167,7 +167,9 @@ fn acknowledgements_follow_their_messages() {
         let ids = Vec::from_iter((1..=24).rev());
         let messages = ids.iter().map(|&id| {
             let qos = [QoS::AtLeastOnce, QoS::ExactlyOnce][usize::from(id % 2)];
-            let mut publish = message(if id % 3 == 0 { "$SYS/x" } else { &name }, "x", qos, id % 5 == 0);
+            // A refusal is known at once, but would end a connection of 3.1.1.
+            let is_refused = id % 3 == 0 && name.starts_with("V5");
+            let mut publish = message(if is_refused { "$SYS/x" } else { &name }, "x", qos, id % 5 == 0);
             publish.packet_id = Some(id);
             packet(publish)
         });

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use banyan_mqtt::packet::{Packet, ProtocolVersion, QoS, RetainHandling};
+use banyan_mqtt::packet::{Packet, QoS, RetainHandling};
 use banyan_mqtt::reason::ReasonCode;
 use banyan_testing::client::{ConnectOptions, SubscribeOptions, message};
 use banyan_testing::packets::{VERSIONS, event, filters, payload_of, state, topic_of};
@@ -200,9 +200,6 @@ fn publishing_to_dollar_topics_is_refused() {
         assert!(ack.reason_string.is_some_and(|text| text.contains('$')));
     }
     assert_eq!(node.topic_status("$SYS/x"), 404);
-    // 3.1.1 has no reason codes: the message is acknowledged and ignored.
-    let mut old = node.client_of(ProtocolVersion::V3, "old");
-    old.put(state("$SYS/x", "mine"));
 
     // The marker is a `$` topic that a node does send: only to the client that requested it, not to every subscriber
     // with a wildcard.

@@ -55,7 +55,8 @@ fn a_refused_message_is_named_with_the_setting() {
     let cluster = Cluster::start(1, &[("ordinary-roots", "$aws")]);
     let mut device = client(&cluster, "device");
     device.follow("$iothub/methods/#");
-    device.put(state("$iothub/twin", "1"));
+    assert!(device.publish(state("$iothub/twin", "1")).is_err());
+    let mut device = client(&cluster, "device");
     device
         .publish_unacknowledged(message("$queue/job", "1", QoS::AtMostOnce, false))
         .unwrap();

@@ -9,6 +9,7 @@ use crate::in_process::Node;
 use crate::security::{ADMIN, By, add_user, get, login, secured};
 use crate::sinks::{await_alarm, ctl};
 
+/// Shows 3.1.1 [MQTT-3.3.5-2].
 #[test]
 fn the_connection_ends_in_place_of_the_acknowledgement() {
     let node = Node::start();

@@ -25,8 +25,26 @@ fn the_newest_timestamp_wins() {
 }
 
 #[test]
-fn ties_go_to_the_value_then_the_payload_then_the_metadata() {
+fn a_client_wins_a_tie_unless_it_repeats_the_stored_change() {
     let mut node = Harness::new();
+    let changes: [Operation; 5] = [
+        put_at("a", "open", T).into(),
+        put_at("a", "closed", T).into(),
+        delete_at("a", T).into(),
+        put_at("a", "open", T).into(),
+        put_at("a", "ajar", T).into(),
+    ];
+    for (revision, change) in (1..).zip(changes) {
+        node.run(change.clone());
+        assert_eq!(node.run(change), Outcome::Unchanged { revision });
+    }
+    let record = node.state.snapshot().get(&topic("a")).unwrap().unwrap();
+    assert_eq!((record.payload_bytes(), record.timestamp_us()), (&b"ajar"[..], T));
+}
+
+#[test]
+fn before_level_8_ties_go_to_the_value_then_the_payload_then_the_metadata() {
+    let mut node = Harness::at(crate::feature::FeatureLevel::new(7).unwrap());
     assert_eq!(node.run(delete_at("a", T)), Outcome::Deleted { revision: 1 });
     assert_eq!(
         node.run(put_at("a", "b", T)),

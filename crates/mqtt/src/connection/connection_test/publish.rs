@@ -165,7 +165,8 @@ fn refusals_of_the_state() {
 
         let mut harness = Harness::connected(V3);
         let (token, _) = proposed(&harness.publish(put("a", 1)));
-        assert_eq!(harness.outcome(token, outcome), [puback(1)]);
+        let expected = [Effect::Unreported(detail.to_owned()), puback(1)];
+        assert_eq!(harness.outcome(token, outcome), expected);
         assert_eq!(harness.connection.counters().publishes_refused, 1);
     }
 }
@@ -268,12 +269,14 @@ fn acknowledgements_fit_into_the_packet_size_of_the_client() {
 #[test]
 fn timestamp_and_conditions_are_read() {
     let mut harness = Harness::connected(V5);
-    let publish = with_user_properties(&[("timestamp", "1.5"), ("banyan-if-revision", "3"), ("k", "v")], 1);
+    harness.connection.set_cluster_time(1_800_000_000_000_000);
+    let time = ("timestamp", "1700000000.5");
+    let publish = with_user_properties(&[time, ("banyan-if-revision", "3"), ("k", "v")], 1);
     let (_, operation) = proposed(&harness.publish(publish));
     let expected = Put {
-        timestamp_us: Some(1_500_000),
+        timestamp_us: Some(1_700_000_000_500_000),
         condition: Condition::Revision(3),
-        metadata: metadata(&[("timestamp", "1.5"), ("k", "v")]),
+        metadata: metadata(&[time, ("k", "v")]),
         ..expected_put("a")
     };
     assert_eq!(operation, Operation::Put(expected));
@@ -306,7 +309,10 @@ fn reserved_topics() {
     for (version, reason) in [(V5, ReasonCode::NotAuthorized), (V3, ReasonCode::Success)] {
         let mut harness = Harness::connected(version);
         match &harness.publish(put("$SYS/x", 1))[..] {
-            [Effect::Send(Packet::PubAck(ack))] => assert_eq!((ack.packet_id, ack.reason), (1, reason)),
+            [reports @ .., Effect::Send(Packet::PubAck(ack))] => {
+                assert_eq!((ack.packet_id, ack.reason), (1, reason));
+                assert_eq!(matches!(reports, [Effect::Unreported(_)]), version == V3);
+            }
             other => panic!("{other:?}"),
         }
         assert_eq!(harness.publish(put_qos_0("$share/x")), []);

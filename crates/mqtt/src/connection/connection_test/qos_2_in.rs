@@ -156,10 +156,11 @@ fn a_refusal_that_waits_its_turn() {
 #[test]
 fn refusals_of_3_1_1() {
     let mut harness = Harness::replicated(V3);
-    assert_eq!(harness.publish(put_qos_2("$SYS/x", 6)), [pubrec(6)]);
+    let effects = harness.publish(put_qos_2("$SYS/x", 6));
+    assert_matches!(&effects[..], [Effect::Unreported(_), answer] if *answer == pubrec(6));
     let (token, _) = commanded(&harness.publish(put_qos_2("a", 7)));
-    let failed = Outcome::ConditionFailed { current: 3 };
-    assert_eq!(harness.outcome(token, failed), [pubrec(7)]);
+    let effects = harness.outcome(token, Outcome::ConditionFailed { current: 3 });
+    assert_matches!(&effects[..], [Effect::Unreported(_), answer] if *answer == pubrec(7));
     for packet_id in [6, 7] {
         assert_eq!(harness.pubrel(packet_id), [pubcomp(packet_id, Success)]);
     }

@@ -5,7 +5,7 @@ use banyan_api::record::encode_base64;
 use super::*;
 
 #[test]
-fn attachment_stays_through_edits_until_a_value_replaces_it() {
+fn attachment_stays_through_edits_until_its_topic_is_deleted() {
     let node = home();
     let photo: Vec<_> = (0..1_500_001_u32).map(|at| (at % 251) as u8).collect();
     node.call(
@@ -38,6 +38,9 @@ fn attachment_stays_through_edits_until_a_value_replaces_it() {
         .ok();
     assert_eq!(attached("").as_object().unwrap().len(), 1);
     node.put("home/lamp", "off");
+    assert_eq!(attached("").as_object().unwrap().len(), 1);
+    node.call("DELETE", "/v1/topics/home/lamp", &[], b"").ok();
+    node.put("home/lamp", "on");
     assert_eq!(attached(""), Value::Null);
 }
 

@@ -136,6 +136,9 @@ fn attachment_is_stored_until_an_hour_after_its_last_revision() {
     cluster.put_piece();
     assert_eq!(cluster.put_photo(), Outcome::Done);
     cluster.pass(DAY_S);
+    cluster.offer("keeps the attachment");
+    cluster.pass(DAY_S);
+    cluster.run(delete(LAMP));
     cluster.offer("replaces the document");
     for (seconds, is_stored) in [(3599, true), (1, false)] {
         cluster.pass(seconds);

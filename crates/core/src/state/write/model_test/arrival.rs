@@ -32,10 +32,11 @@ fn operation_of((timestamp_us, tie, value): &Arrival) -> Operation {
 /// The value of topic `t`, and the digest that the state would have if all revisions were 0.
 fn result_of(arrivals: &[&Arrival]) -> (Arrival, u128) {
     let mut state = open(&MemoryStore::new());
-    let mut items = vec![Item::OpenOrigin {
+    let opened = Item::OpenOrigin {
         node_id: NODE,
         nonce: 1,
-    }];
+    };
+    let mut items = vec![Item::RaiseLevel(FeatureLevel::KNOWN), opened];
     let operations: Vec<_> = arrivals.iter().map(|arrival| operation_of(arrival)).collect();
     items.push(Item::Batch(batch(
         BatchId {

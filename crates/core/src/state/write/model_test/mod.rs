@@ -8,6 +8,7 @@ use proptest::prelude::*;
 
 use self::model::Model;
 use crate::command::{BatchId, Condition, Delete, DeleteFilter, Entry, Item, Operation, Put};
+use crate::feature::FeatureLevel;
 use crate::keyspace::{RecordFields, Tombstone};
 use crate::limits::TIMESTAMP_AHEAD_MAX_US;
 use crate::metadata::{Metadata, MetadataBuilder};
@@ -145,7 +146,8 @@ fn steps() -> impl Strategy<Value = Vec<(i64, Vec<Step>)>> {
 /// returns.
 fn entry_of(model: &mut Model, time_us: u64, steps: &[Step]) -> (Bytes, Vec<Disposition>, Vec<OriginOpened>) {
     model.entry(time_us);
-    let (mut items, mut dispositions, mut opened) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut dispositions, mut opened) = (Vec::new(), Vec::new());
+    let mut items = Vec::from_iter((model.incarnation == 0).then_some(Item::RaiseLevel(FeatureLevel::KNOWN)));
     for step in steps {
         match step {
             Step::Batch {
