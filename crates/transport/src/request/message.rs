@@ -81,8 +81,7 @@ pub(crate) fn translate(
             timestamp_us,
             expiry_s,
             // The copy of a value that does not expire gets no default expiry.
-            never_expires: message.never_expires
-                || ((never_expires || message.is_record()) && expiry_s.is_none()),
+            never_expires: message.never_expires || ((never_expires || message.is_record()) && expiry_s.is_none()),
             condition,
             qos,
         }),
