@@ -43,4 +43,4 @@ pub use input::Input;
 pub use object::{Children, Fit, Folded, Object, Part};
 pub use path::Path;
 pub use scanner::SyntaxError;
-pub use value::{Value, number};
+pub use value::{Value, total};

@@ -6,6 +6,8 @@ use std::fmt;
 use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::exact::is_long;
+
 /// A JSON value. `Display` writes compact JSON. `==` is the equality of keys: the order of fields matters.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Value {
@@ -36,11 +38,19 @@ impl Value {
 }
 
 /// Spells a double as [`Value`] does: whole numbers without `.0`, and -0 as 0. `None` if it is not finite.
-pub fn number(value: f64) -> Option<serde_json::Number> {
+fn number(value: f64) -> Option<serde_json::Number> {
     if value.fract() == 0.0 && value.abs() < i64::MAX as f64 {
         Some((value as i64).into())
     } else {
         serde_json::Number::from_f64(value)
+    }
+}
+
+/// Spells a sum or an extreme. From 2^53 on it may be rounded, so it does not look like an integer then. `None` if it is not finite.
+pub fn total(value: f64) -> Option<serde_json::Number> {
+    match is_long(value) {
+        true => serde_json::Number::from_f64(value),
+        false => number(value),
     }
 }
 

@@ -82,7 +82,7 @@ impl Totals {
     /// # Errors
     /// The index is damaged.
     pub fn render(&self, prefix: &[u8]) -> Result<ViewGroup, StoreError> {
-        let [sum, min, max] = [self.sum, self.min, self.max].map(|number| number.and_then(banyan_document::number));
+        let [sum, min, max] = [self.sum, self.min, self.max].map(|number| number.and_then(banyan_document::total));
         Ok(ViewGroup {
             cursor: None,
             key: render_key(prefix)?,

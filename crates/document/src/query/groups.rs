@@ -8,7 +8,7 @@ use fsum::FSum;
 
 use super::firsts::Firsts;
 use super::raw;
-use crate::{Value, key, number};
+use crate::{Value, key, total};
 
 /// Numbers are added at this scale, at which no sum overflows. A power of two changes no digits.
 const SCALE: f64 = 1.0 / (1_u64 << 40) as f64;
@@ -94,7 +94,7 @@ impl Group {
 
 impl Totals {
     pub fn render(self, key: &[u8]) -> ObjectGroup {
-        let [sum, min, max] = self.numbers.map(|numbers| numbers.map(number)).unwrap_or_default();
+        let [sum, min, max] = self.numbers.map(|numbers| numbers.map(total)).unwrap_or_default();
         ObjectGroup {
             key: raw(key::decode(key).unwrap_or(Value::Null).to_string()),
             index: None,

@@ -2,7 +2,7 @@
 
 use std::assert_matches;
 
-use banyan_document::{Condition, Document, Fields, Path, Unreadable, Value, number};
+use banyan_document::{Condition, Document, Fields, Path, Unreadable, Value, total};
 use proptest::prelude::*;
 
 const FIELDS: Fields = Fields {
@@ -26,7 +26,8 @@ fn whole_numbers_have_no_fraction() {
         document("[1.0, -0.0, 1e15, -2.5]").payload.to_string(),
         "[1,0,1000000000000000,-2.5]"
     );
-    assert_eq!([f64::NAN, f64::INFINITY].map(number), [None, None]);
+    assert_eq!([f64::NAN, f64::INFINITY].map(total), [None, None]);
+    assert_eq!([2.0, 1e17].map(|sum| total(sum).unwrap().is_f64()), [false, true]);
 }
 
 #[test]
