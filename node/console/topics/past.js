@@ -35,7 +35,7 @@ function valueRecord({ topic, timestamp, revision, publisher, user, deleted = fa
 
 /** @type {(step: Api['PastStep']) => unknown[]} the mean has fewer digits, which hides the rounding errors of the sum */
 function stepRecord({ topic, at, count, min, max, last, sum }) {
-  return [quoted(topic), utc(at), count, min, Number((sum / count).toPrecision(7)), max, last, sum]
+  return [quoted(topic), utc(at), count, min, Number((sum / count).toPrecision(15)), max, last, sum]
 }
 
 /**

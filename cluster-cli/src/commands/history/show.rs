@@ -209,9 +209,10 @@ fn value_row(item: &ChangeItem) -> [String; 6] {
     ]
 }
 
-/// With fewer digits, which hides the rounding errors of the sum.
-pub(super) fn mean(step: &PastStep) -> f32 {
-    (step.sum / step.count as f64) as f32
+/// With 15 digits, which hides the rounding errors of the sum.
+pub(super) fn mean(step: &PastStep) -> f64 {
+    let mean = step.sum / step.count as f64;
+    format!("{mean:.14e}").parse().unwrap_or(mean)
 }
 
 fn step_row(step: &PastStep) -> [String; 7] {
