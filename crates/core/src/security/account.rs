@@ -335,6 +335,12 @@ impl Bounds {
         self.client_ids.iter().flatten().any(matches)
     }
 
+    /// Whether `client_id` is named in full, without `*`.
+    #[must_use]
+    pub fn fix_client(&self, client_id: &str) -> bool {
+        self.client_ids.iter().flatten().any(|named| named == client_id)
+    }
+
     /// Whether every client identifier that `pattern` matches is named.
     #[must_use]
     pub fn name_all_of(&self, pattern: &str) -> bool {

@@ -459,6 +459,17 @@ impl Directory {
         account.is_some_and(|account| account.names_client(client_id))
     }
 
+    /// Whether `credential` prescribes this client identifier in full. A pattern admits any number of them.
+    #[must_use]
+    pub fn fixes_client(&self, credential: &Credential, client_id: &str) -> bool {
+        self.account(credential).is_some_and(|account| match account {
+            Account::User(user, token) => {
+                user.bounds.fix_client(client_id) || token.is_some_and(|token| token.bounds.fix_client(client_id))
+            }
+            Account::Vouched(..) => account.names_client(client_id),
+        })
+    }
+
     /// Log time at which `credential` expires, microseconds. A token that is in use does not end by disuse.
     #[must_use]
     pub fn expires_at_us(&self, credential: &Credential) -> Option<u64> {

@@ -206,7 +206,7 @@ fn names_with_wildcards_fill_no_placeholder() {
 fn only_the_presence_of_passing_identifiers_expires() {
     let node = secured();
     add_user(&node, "app", &[]);
-    let pump = json!({ "password": PASSWORD, "client_ids": ["pump"] });
+    let pump = json!({ "password": PASSWORD, "client_ids": ["pump", "tool-*"] });
     put(&node, ADMIN, "/v1/security/users/pump", &pump).ok();
     let expires = |user, client_id, topic: &str| {
         node.connect(&login(client_id, By::User(user))).disconnect();
@@ -223,6 +223,7 @@ fn only_the_presence_of_passing_identifiers_expires() {
     put(&node, ADMIN, "/v1/presence", &json!({ "topic": "presence/%c" })).ok();
     assert!(expires("app", "tab-1", "presence/tab-1"));
     assert!(!expires("pump", "pump", "presence/pump"));
+    assert!(expires("pump", "tool-1", "presence/tool-1"));
     put(&node, ADMIN, "/v1/presence", &json!({ "topic": "users/%u" })).ok();
     assert!(!expires("app", "tab-2", "users/app"));
 }

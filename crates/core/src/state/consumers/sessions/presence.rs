@@ -226,7 +226,7 @@ impl Writer<'_> {
         let is_fixed = session
             .credential
             .as_ref()
-            .is_some_and(|own| self.access.directory().names_client(own, name));
+            .is_some_and(|own| self.access.directory().fixes_client(own, name));
         let client = Client {
             id: &session.client_id,
             is_fixed,
