@@ -2,6 +2,7 @@
 
 use banyan_api::record::decode_base64;
 use banyan_api::timestamp::parse_json_time;
+use banyan_core::control::as_read;
 use banyan_core::metadata::{Metadata, MetadataBuilder};
 use banyan_core::timestamp::Author;
 use banyan_runtime::clock::{Clock, SystemClock};
@@ -130,7 +131,10 @@ impl Members<'_> {
         if qos > 2 {
             return Err(format!("qos is {qos}: write 0, 1 or 2"));
         }
-        let metadata = self.metadata()?;
+        let metadata = match author {
+            Author::Node => as_read(self.metadata()?),
+            Author::Client => self.metadata()?,
+        };
         let payload = match (self.payload, self.payload_base64, self.json.map(RawValue::get)) {
             (Some(text), None, None | Some("null")) => text.into_bytes(),
             (None, Some(text), None | Some("null")) => decode_base64(&text).map_err(|error| error.to_string())?,

@@ -7,10 +7,13 @@
 //!
 //! The settings of a node can leave these names to the clients too ([`ControlNames`]).
 
+mod marks;
 mod sequence;
 mod tie;
 mod write;
 
+pub use self::marks::{WITHHELD, as_read, with_marks};
+pub(crate) use self::marks::{drop_first_tie, has_marks, take_withheld};
 pub use self::sequence::{SEQUENCE, refuse_sequence, sequence_of};
 pub use self::tie::{TIE, VIA, is_carried, tie_of, with_tie};
 pub use self::write::{WriteProperties, both_conditions, of_write};

@@ -84,6 +84,11 @@ pub fn item(topic: &TopicName, record: &TopicRecord, shown: Shown) -> Record {
         item.response_topic = metadata.response_topic().map(str::to_owned);
         item.correlation_data_base64 = metadata.correlation_data().map(encode_base64);
         item.user_properties = user_properties(&metadata);
+        // With these, an export brings the value back as it is.
+        let tie = metadata.user_property(control::TIE).map(|tie| (control::TIE, tie));
+        let marks = tie.into_iter().chain(record.is_withheld().then_some(control::WITHHELD));
+        item.user_properties
+            .extend(marks.map(|(name, value)| (name.to_owned(), value.to_owned())));
         item.publisher = Some(record.publisher().to_owned());
         item.user = record.user().map(str::to_owned);
     }

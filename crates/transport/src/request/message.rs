@@ -76,7 +76,11 @@ pub(crate) fn translate(
         (true, false) => Operation::Put(Put {
             topic,
             payload,
-            metadata,
+            metadata: if message.is_record() {
+                control::as_read(metadata)
+            } else {
+                metadata
+            },
             publisher,
             timestamp_us,
             expiry_s,

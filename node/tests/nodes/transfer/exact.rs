@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use banyan_api::url::encode;
+use banyan_testing::client::{Client, ConnectOptions};
 use banyan_testing::cluster::{Cluster, READY_TIMEOUT};
+use banyan_testing::packets::event;
 use banyan_testing::wait;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
@@ -234,4 +236,71 @@ fn long_integers_are_exact_in_orders_groups_and_views() {
             );
         }
     }
+}
+
+#[test]
+fn an_export_replaces_no_later_change_of_its_timestamp() {
+    let (cluster, other) = (Cluster::start(1, &[]), Cluster::start(1, &[]));
+    let export_after = |payload: &str| {
+        run(&cluster, &format!("put door {payload} --timestamp 1700000000"), "", 0);
+        run(&cluster, "export", "", 0).stdout
+    };
+    let (first, second) = (export_after("open"), export_after("closed"));
+    let edited = second.replace("closed", "ajar");
+    for (target, file, expected) in [
+        (&cluster, &first, "closed"),
+        (&other, &first, "open"),
+        (&other, &second, "closed"),
+        (&other, &first, "closed"),
+        (&other, &edited, "ajar"),
+    ] {
+        run(target, "import", file, 0);
+        assert_eq!(run(target, "get door", "", 0).stdout, expected, "{file}");
+    }
+}
+
+#[test]
+fn a_kept_command_is_not_replayed_after_it_was_written_back() {
+    let (cluster, folder) = (Cluster::start(1, &[]), tempfile::tempdir().unwrap());
+    let ok = |line: &str, input: &str| run(&cluster, line, input, 0).stdout;
+    ok("keep set k plant/#", "");
+    ok("history set h plant/#", "");
+    let mut operator = Client::connect_soon(cluster.mqtt(0), &ConnectOptions::v5("operator"));
+    operator.put(event("plant/pump", r#"{"dose":5}"#));
+    let (export, snapshot) = (ok("export", ""), folder.path().join("backup").display().to_string());
+    let revision = json_of(&cluster, "list", 0)["revision"].take();
+    ok(&format!("snapshot save {snapshot}"), "");
+    ok("put plant/valve open", "");
+    for (line, input) in [
+        ("import --overwrite", export.as_str()),
+        (&format!("import {snapshot} --filter plant/pump --overwrite"), ""),
+        (&format!("history revert plant/pump --to {revision} --yes"), ""),
+        (r#"patch plant/pump {"note":1}"#, ""),
+    ] {
+        operator.put(event("plant/pump", r#"{"dose":9}"#));
+        ok(line, input);
+        let mut pump = Client::connect_soon(cluster.mqtt(0), &ConnectOptions::v5("pump"));
+        pump.follow("plant/#");
+        assert_eq!(pump.next().payload, "open", "{line}");
+    }
+}
+
+#[test]
+fn a_merging_rule_keeps_a_value_without_expiry_so() {
+    let cluster = Cluster::start(1, &[]);
+    for line in [
+        "defaults set d --expiry 1h",
+        "put d/a {} --expiry never",
+        "keep set k d/# --merge",
+    ] {
+        run(&cluster, line, "", 0);
+    }
+    let mut device = Client::connect_soon(cluster.mqtt(0), &ConnectOptions::v5("device"));
+    for topic in ["d/a", "d/b", "d/b"] {
+        device.put(event(topic, r#"{"n":1}"#));
+    }
+    let expire = records(&cluster, 0)
+        .into_iter()
+        .map(|record| record["expires_at"].is_u64());
+    assert_eq!(Vec::from_iter(expire), [false, true]);
 }

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use super::Subtrees;
 use super::quotas::Planned;
 use crate::command::{Condition, Event, Operation, OperationKind, Put, SetKeep};
+use crate::feature::WITHHOLDS_KEPT_VALUES;
 use crate::json::Json;
 use crate::keep::{KeepCounts, KeepRule, KeepRules, KeptAs, TopicTemplate, Unkept};
 use crate::keyspace::KeepMark;
@@ -240,8 +241,8 @@ impl Writer<'_> {
         let original = has_copies.then(|| original_of(&operation)).flatten();
         let (operation, kept) = match (in_place, operation) {
             (Some(rule), Operation::Event(event)) => {
-                self.subtrees
-                    .in_place(self.rows, self.topics, rule, event, is_event_only)?
+                let (write, kept) = (self.subtrees).in_place(self.rows, self.topics, rule, event, is_event_only)?;
+                (self.with_former_expiry(rule, write)?, kept)
             }
             (Some(rule), Operation::Put(put)) => (
                 Put {
@@ -290,6 +291,19 @@ impl Writer<'_> {
         })
     }
 
+    /// Like a patch, a merge gives a value that does not expire no default expiry.
+    fn with_former_expiry(&mut self, rule: &KeepRule, mut write: Operation) -> Result<Operation, ApplyError> {
+        if let Operation::Put(put) = &mut write
+            && rule.form == KeptAs::Merged
+            && put.expiry_s.is_none()
+            && self.rows.level() >= WITHHOLDS_KEPT_VALUES
+            && let Current::Record(stored) = self.topics.current(self.rows, &TopicKey::of(&put.topic))?
+        {
+            put.never_expires = stored.head.expires_at_us.is_none();
+        }
+        Ok(write)
+    }
+
     fn copy(
         &mut self,
         rule: &KeepRule,
@@ -314,7 +328,7 @@ impl Writer<'_> {
             Ok(payload) => payload,
             Err(cause) => return Ok(Err(cause)),
         };
-        let write = kept_form(rule, Event { payload, ..copy }, *timestamp_us);
+        let write = self.with_former_expiry(rule, kept_form(rule, Event { payload, ..copy }, *timestamp_us))?;
         self.marking(KeepMark::Kept, |writer| writer.write(write, applied))?;
         Ok(Ok(()))
     }

@@ -9,7 +9,7 @@ use std::cmp::Ordering;
 use super::Topics;
 use super::records::Current;
 use crate::command::{Condition, Delete, Put};
-use crate::control::{is_carried, tie_of, with_tie};
+use crate::control::{TIE, VIA, is_carried, tie_of, with_tie};
 use crate::feature::BREAKS_TIES;
 use crate::limits::TIMESTAMP_AHEAD_MAX_US;
 use crate::planted::{Bug, planted};
@@ -72,18 +72,19 @@ impl Topics {
             return Ok(by_time);
         }
         let has_ties = rows.level() >= BREAKS_TIES;
-        let is_of_client = has_ties && !is_carried(&put.metadata) && !planted(Bug::UnbrokenTie);
+        let is_of_client = has_ties && put.metadata.user_property(VIA).is_none() && !planted(Bug::UnbrokenTie);
+        // An import names the number that its value had, so that an old file replaces no later change.
+        let named = put.metadata.user_property(TIE).map(|_| tie_of(&put.metadata));
         if let Current::Tombstone(tombstone) = current {
-            if is_of_client {
+            if is_of_client && named.is_none() {
                 put.metadata = with_tie(&put.metadata, tombstone.tie);
-                return Ok(Ordering::Greater);
             }
             return Ok(tie_of(&put.metadata).cmp(&tombstone.tie).then(Ordering::Greater));
         }
         let record = self.record(rows, key)?;
         let stored = record.metadata();
-        if is_of_client {
-            if put.payload == record.payload_bytes() && put.metadata == with_tie(&stored, 0) {
+        if is_of_client && named.is_none_or(|tie| tie == tie_of(&stored)) {
+            if put.payload == record.payload_bytes() && with_tie(&put.metadata, 0) == with_tie(&stored, 0) {
                 return Ok(Ordering::Equal);
             }
             put.metadata = with_tie(&put.metadata, tie_of(&stored).saturating_add(1));

@@ -6,10 +6,10 @@ use bytes::Bytes;
 
 use super::{Writer, deleted_by};
 use crate::command::{Delete, Event, Put};
-use crate::control::tie_of;
+use crate::control::{drop_first_tie, has_marks, take_withheld, tie_of};
 use crate::feature::BREAKS_TIES;
 use crate::keyspace::history::{Version, VersionContent};
-use crate::keyspace::{MessageContent, RecordFields, Tombstone, TopicRecord};
+use crate::keyspace::{KeepMark, MessageContent, RecordFields, Tombstone, TopicRecord};
 use crate::planted::{Bug, planted};
 use crate::position::MessagePosition;
 use crate::state::former::{CONVERGES_LINKS, MARKS_EXPIRIES};
@@ -54,6 +54,11 @@ impl Writer<'_> {
             return Ok(condition_failed(&current));
         }
         let user = self.user_for(&put.topic, &put.publisher);
+        let has_marks = has_marks(&put.metadata) && self.rows.level() >= BREAKS_TIES;
+        let keep_mark = match has_marks && take_withheld(&mut put.metadata) {
+            true => KeepMark::Withheld,
+            false => self.keep_mark,
+        };
         let timestamp_us = match put.timestamp_us {
             None => self.rows.stamp(&current),
             Some(timestamp_us) => {
@@ -83,6 +88,9 @@ impl Writer<'_> {
                 }
             }
         };
+        if has_marks {
+            drop_first_tie(&mut put.metadata);
+        }
         let ordinal = self.rows.take_ordinal(revision, changes);
         let created_revision = match &current {
             Current::Record(record) => record.head.created_revision,
@@ -108,7 +116,7 @@ impl Writer<'_> {
             metadata: &put.metadata,
             payload: &put.payload,
         };
-        let record = fields.encode_marked(self.keep_mark);
+        let record = fields.encode_marked(keep_mark);
         self.store_record(&put.topic, key, &current, &record)?;
         changes.push(Change {
             revision,

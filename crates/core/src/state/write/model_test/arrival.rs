@@ -1,7 +1,7 @@
 //! Independence of the order of arrival, for the changes that links carry.
 
 use super::*;
-use crate::control::{tie_of, with_tie};
+use crate::control::{VIA, tie_of, with_tie};
 
 /// A write (with payload and metadata) or delete of one topic, with its timestamp and tie number.
 type Arrival = (u64, u32, Option<(Bytes, Metadata)>);
@@ -15,7 +15,7 @@ fn operation_of((timestamp_us, tie, value): &Arrival) -> Operation {
     match value.clone() {
         Some((payload, metadata)) => Put {
             payload,
-            metadata: with_tie(&metadata, *tie),
+            metadata: with_tie(&metadata.with_user_properties(&[(VIA, "link")]).unwrap(), *tie),
             timestamp_us,
             ..put("t", "x")
         }
