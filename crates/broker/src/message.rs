@@ -228,10 +228,16 @@ impl Message {
         self.kind != Kind::Unstored || !connection.is_link()
     }
 
+    /// Whether it is a [withheld](TopicRecord::is_withheld) value.
+    #[must_use]
+    pub fn is_withheld(&self) -> bool {
+        self.kind == Kind::Withheld
+    }
+
     /// Whether `connection` gets it among the retained messages of a subscription.
     #[must_use]
     pub fn is_replayed_to(&self, connection: &Connection) -> bool {
-        self.kind != Kind::Withheld || connection.keeps_copy() || connection.is_link()
+        !self.is_withheld() || connection.keeps_copy() || connection.is_link()
     }
 
     /// Topic of the message.
@@ -408,6 +414,7 @@ impl Message {
                 time_us: self.timestamp_us.unwrap_or(self.made_at_us),
                 publisher: &self.publisher,
                 assignment: self.assignment,
+                is_withheld: self.is_withheld(),
             }),
             user_properties: &[],
             templates: None,

@@ -42,6 +42,8 @@ pub struct Logged<'a> {
     pub publisher: &'a [u8],
     /// Its treatment by a group.
     pub assignment: Assignment,
+    /// It is a value that no ordinary subscription gets as a retained message.
+    pub is_withheld: bool,
 }
 
 impl Logged<'_> {
@@ -302,6 +304,9 @@ impl Connection {
         let (has_renamed, cursors) = (!added.is_empty(), self.client.cursors);
         if let Some(logged) = message.logged.as_ref().filter(|_| cursors) {
             added.append(&mut logged.properties(message.topic));
+            if logged.is_withheld && message.retain && self.is_link() {
+                added.push((control::WITHHELD.0.to_owned(), control::WITHHELD.1.to_owned()));
+            }
             // Annotations contain the user already.
             if annotations.is_none()
                 && let Some(user) = publisher::user(logged.publisher)

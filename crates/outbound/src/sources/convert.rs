@@ -119,7 +119,8 @@ impl Converter<'_> {
             Some(peer) => {
                 let link = self.peer_start.map_or(0, short_id);
                 marks.add(peer, link, &theirs, self.peer_start.is_none());
-                let written = as_published(&publish).and_then(|metadata| marks.write(&metadata, time_us, &[]));
+                let written =
+                    as_published(&publish, is_value).and_then(|metadata| marks.write(&metadata, time_us, &[]));
                 (written.map_err(|error| error.to_string())?, time_us)
             }
             // Its timestamp counts as that of any client. A condition would name a revision of another system.
@@ -194,10 +195,11 @@ impl Converter<'_> {
     }
 }
 
-/// The properties of a message without the annotations of the other Banyan.
-fn as_published(publish: &Publish) -> Result<Metadata, MetadataError> {
+/// The properties of a message without the annotations of the other Banyan. A value keeps its marks.
+fn as_published(publish: &Publish, is_value: bool) -> Result<Metadata, MetadataError> {
+    let is_mark = |name: &str| is_value && [control::TIE, control::WITHHELD.0].contains(&name);
     let is_added = |name: &str| match publish.retain {
-        true => name.starts_with("banyan-") && name != control::TIE || ANNOTATIONS.contains(&name),
+        true => name.starts_with("banyan-") && !is_mark(name) || ANNOTATIONS.contains(&name),
         false => CURSOR_PROPERTIES.contains(&name) || name == USER_PROPERTY,
     };
     let properties = publish.metadata.user_properties();

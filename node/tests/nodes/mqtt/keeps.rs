@@ -337,9 +337,28 @@ fn a_device_gets_no_kept_command_again_unless_the_rule_replays() {
     send(&mut operator, [reading("plant/level", "7")]);
     assert_eq!(replayed(&node, &plain), ["plant/copy", "plant/level", "plant/retained"]);
 
-    let other = Node::start();
-    ok(&other, &format!("source set all plant/# --from mqtt://{}", node.mqtt()));
-    until("the withheld value in a linked cluster", PATIENCE, || {
-        value(&other, "plant/dose")
-    });
+    let (puller, receiver) = (Node::start(), Node::start());
+    ok(
+        &puller,
+        &format!("source set all plant/# --from mqtt://{}", node.mqtt()),
+    );
+    ok(
+        &node,
+        &format!("sink set all plant/# --state --to mqtt://{}", receiver.mqtt()),
+    );
+    for linked in [puller, receiver] {
+        for topic in [
+            "plant/copy",
+            "plant/dose",
+            "plant/level",
+            "plant/retained",
+            "plant/~end",
+        ] {
+            until("the value in a linked cluster", PATIENCE, || value(&linked, topic));
+        }
+        assert_eq!(
+            replayed(&linked, &plain),
+            ["plant/copy", "plant/level", "plant/retained"]
+        );
+    }
 }

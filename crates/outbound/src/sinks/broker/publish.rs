@@ -3,7 +3,7 @@
 //! Another Banyan gets each value with its timestamp, and each message with a rising number, so that a repetition has no second
 //! effect. A number that has been refused or overtaken cannot be used again, so the rest of that batch is sent without numbers.
 
-use banyan_core::control::{self, Control, PropertyCarrier, SEQUENCE};
+use banyan_core::control::{self, Control, PropertyCarrier, SEQUENCE, WITHHELD};
 use banyan_core::metadata::Metadata;
 use banyan_core::timestamp::format_timestamp_us;
 use banyan_mqtt::codec::encoded_len;
@@ -116,6 +116,7 @@ impl Broker {
                 ("banyan-timestamp", time.as_deref()),
                 (SEQUENCE, number.as_deref()),
                 (CAME_FROM, came_from),
+                (WITHHELD.0, time_us.and(message.is_withheld().then_some(WITHHELD.1))),
             ];
             let further = Vec::from_iter(further.into_iter().filter_map(|(name, value)| Some((name, value?))));
             marks.write(
