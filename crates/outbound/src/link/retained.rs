@@ -72,11 +72,7 @@ impl Endpoint {
             }
         }
         reader.wire.close().await;
-        match known_count {
-            // Rights may depend on the client identifier.
-            0 => Err(Unread::Failed("the broker has sent no value".to_owned())),
-            _ => Ok(()),
-        }
+        Ok(())
     }
 
     /// Connects with a new client identifier. A clean start would erase the session of the source if the broker replaced that identifier,

@@ -30,6 +30,7 @@ use std::time::Duration;
 
 use banyan_api::link::MqttVersion;
 use banyan_api::url::BrokerUrl;
+use banyan_mqtt::packet::RetainHandling;
 use banyan_mqtt::{Packet, ProtocolVersion};
 use banyan_service::jobs::links::{Link, client_id_of};
 use banyan_service::jobs::local_node::{LocalNode, NodeHandle};
@@ -167,7 +168,7 @@ impl Upstream {
 
     async fn try_subscribing(&self, session: &mut Session) -> Result<(), String> {
         let mut subscribing = Subscribing::default();
-        subscribing.subscribe(session, &self.filters);
+        subscribing.subscribe(session, &self.filters, RetainHandling::SendIfNew);
         session.flush().await?;
         loop {
             match session.take()? {

@@ -87,6 +87,12 @@ pub(super) struct Refresh {
     /// Whether the SUBSCRIBE of the session, and the second connection, have requested the values.
     has_subscribed: bool,
     has_fetched: bool,
+    /// Whether a filter is new to the session, so that the number of its values is unknown.
+    pub(super) has_new_filter: bool,
+    /// The places of the filters for which the session has not yet brought a message.
+    unproven: Vec<usize>,
+    /// Whether the second connection has read a value that the answer to the session's SUBSCRIBE has lacked.
+    pub(super) has_overflowed: bool,
     /// The state before the present batch, and the topics that this batch writes.
     snapshot: Option<StateSnapshot>,
     written: BTreeSet<u64>,
@@ -120,6 +126,7 @@ impl Refresh {
             charge: node.broker().budgets().memory.charge(),
             node,
             name: name.to_owned(),
+            unproven: Vec::from_iter(0..filters.len()),
             filters,
             phase: Phase::Idle,
             progress_at: Instant::now(),
@@ -129,6 +136,8 @@ impl Refresh {
             heard: BTreeMap::new(),
             has_subscribed: false,
             has_fetched: false,
+            has_new_filter: false,
+            has_overflowed: false,
             snapshot: None,
             written: BTreeSet::new(),
             notes: Vec::new(),
@@ -148,7 +157,7 @@ impl Refresh {
 
     /// Records that a SUBSCRIBE has requested all retained messages.
     pub(super) fn compare(&mut self) {
-        self.has_subscribed = true;
+        (self.has_subscribed, self.has_new_filter) = (true, false);
         self.enter(Phase::Comparing);
     }
 
@@ -165,7 +174,34 @@ impl Refresh {
         self.has_subscribed
     }
 
-    /// Leaves the values to a second connection if they are many, and that has not been tried. Returns the number of known topics then.
+    /// Whether so few topics have arrived that their values fit into the queue of a session.
+    pub(super) fn has_few(&self) -> bool {
+        self.heard.len() < MANY
+    }
+
+    /// Records a message of the session. It proves the subscription to its filter, if it matches only one.
+    pub(super) fn note_topic(&mut self, operation: &Operation) {
+        if self.phase == Phase::Draining
+            && !self.unproven.is_empty()
+            && let Some((topic, _)) = fingerprint_of(operation)
+        {
+            let mut matching = self
+                .filters
+                .iter()
+                .enumerate()
+                .filter(|(_, filter)| filter.matches(topic));
+            if let (Some((place, _)), None) = (matching.next(), matching.next()) {
+                self.unproven.retain(|other| *other != place);
+            }
+        }
+    }
+
+    /// Whether messages have proven all of `count` subscriptions.
+    pub(super) const fn has_proven(&self, count: usize) -> bool {
+        self.unproven.is_empty() && self.filters.len() == count
+    }
+
+    /// Leaves the values to a second connection if they may be many, and that has not been tried. Returns the number of known topics then.
     pub(super) fn begin_fetching(&mut self) -> Result<Option<usize>, StoreError> {
         if self.has_fetched {
             return Ok(None);
@@ -178,7 +214,7 @@ impl Refresh {
                 Ok::<_, StoreError>((state.source_topic_count(&self.name)?, rows.rows.len()))
             })?,
         };
-        if known_count.max(row_count) < MANY {
+        if known_count.max(row_count) < MANY && !std::mem::take(&mut self.has_new_filter) {
             return Ok(None);
         }
         (self.phase, self.has_fetched) = (Phase::Fetching, true);
@@ -294,6 +330,7 @@ impl Refresh {
             return Ok(true);
         };
         let hash = xxh3_64(topic.as_bytes());
+        self.has_overflowed |= line == Line::Second && self.has_subscribed;
         let (is_new, is_noted) = match self.hear(topic, hash, fingerprint, line) {
             (false, _) => (true, false),
             (true, last) if last.is_some() || self.written.contains(&hash) => {

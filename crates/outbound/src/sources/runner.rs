@@ -14,7 +14,7 @@ use banyan_api::source::SourceGap;
 use banyan_core::command::{FingerprintNote, Import, Operation, PeerPosition};
 use banyan_core::publisher::SOURCE_PREFIX;
 use banyan_core::state::Outcome;
-use banyan_mqtt::packet::{Ack, Publish};
+use banyan_mqtt::packet::{Ack, Publish, RetainHandling};
 use banyan_mqtt::{Packet, ProtocolVersion, QoS};
 use banyan_runtime::backoff::Backoff;
 use banyan_runtime::blocking;
@@ -45,6 +45,8 @@ const PROBE_TIME: Duration = Duration::from_secs(2);
 /// The most fingerprints that one command removes.
 const NOTES_MAX: usize = 1_000;
 const LOST_SESSION: &str = "the broker has lost the session, with the messages that waited in it";
+const OVERFLOWED: &str = "the broker's values have overflowed the queue of the session, which may have dropped messages; \
+                          use MQTT 5, or enlarge the queue (max_queued_messages of Mosquitto)";
 /// Interval at which changed counts are stored.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -70,6 +72,7 @@ pub(crate) async fn run(parts: Arc<JobParts>, job: Assignment<SourceKind>) {
         subscribing: Subscribing::default(),
         old_values: OldValues::None,
         has_lost_session: false,
+        is_resumed: false,
         may_fetch: true,
         gap_lines: LogLimit::default(),
     };
@@ -96,6 +99,8 @@ struct SourceRunner {
     old_values: OldValues,
     /// Whether the present connection has found its session lost.
     has_lost_session: bool,
+    /// Whether the session had subscriptions of this source before the present connection.
+    is_resumed: bool,
     /// False once a second connection may have displaced the first.
     may_fetch: bool,
     retries: Retries,
@@ -224,6 +229,7 @@ impl SourceRunner {
         if self.has_lost_session {
             self.note_gap(LOST_SESSION.to_owned());
         }
+        self.is_resumed = !self.report.filters.is_empty();
         let has_new_filter = upstream.filters.iter().any(|text| !self.report.filters.contains(text));
         self.create_refresh(upstream, session)?;
         upstream.refuse_loops()?;
@@ -246,8 +252,14 @@ impl SourceRunner {
         // With 3.1.1 each SUBSCRIBE requests the retained messages, which would mix with the queue.
         let is_deferred = is_v3 && !has_new_filter && self.refresh.has_filters();
         let subscribes = !self.is_subscribed && !is_deferred;
+        // The values of a new filter could displace the messages of the others from the queue, so the refresh reads them.
+        self.refresh.has_new_filter = self.is_resumed && has_new_filter && session.peer.is_none();
+        let values = match self.refresh.has_new_filter {
+            true => RetainHandling::DoNotSend,
+            false => RetainHandling::SendIfNew,
+        };
         match subscribes {
-            true => self.subscribing.subscribe(session, &upstream.filters),
+            true => self.subscribing.subscribe(session, &upstream.filters, values),
             false => self.set_connected(session),
         }
         if subscribes && (is_v3 || !has_session) {
@@ -283,9 +295,10 @@ impl SourceRunner {
             Some(_)
                 if self.may_fetch
                     && session.peer.is_none()
-                    && self.is_subscribed
+                    && (self.is_subscribed || self.refresh.has_proven(upstream.filters.len()))
                     && let Some(known_count) = self.refresh.begin_fetching().map_err(of_cluster)? =>
             {
+                self.is_subscribed = true;
                 fetch.start(known_count);
             }
             Some(Step::Subscribe) => self.subscribe_again(upstream, session),
@@ -298,6 +311,10 @@ impl SourceRunner {
         match fetch.step() {
             None => {}
             Some(fetch::Step::Ping) => session.queue(&Packet::PingReq),
+            // Rights may depend on the client identifier, so the session asks too if that is safe.
+            Some(fetch::Step::End(Ok(()))) if self.refresh.has_few() && !self.refresh.has_subscribed() => {
+                self.subscribe_again(upstream, session);
+            }
             Some(fetch::Step::End(Ok(()))) => self.finish_refresh(session).await?,
             Some(fetch::Step::End(Err(unread))) => {
                 let reason = match unread {
@@ -329,6 +346,9 @@ impl SourceRunner {
 
     /// Reports the values that the broker has not sent.
     async fn finish_refresh(&mut self, session: &Session) -> Result<()> {
+        if std::mem::take(&mut self.refresh.has_overflowed) && self.is_resumed {
+            self.note_gap(OVERFLOWED.to_owned());
+        }
         if let Some((missing, notes)) = self.refresh.finish().await.map_err(of_cluster)? {
             self.note_gap(match self.has_lost_session {
                 true => format!("{LOST_SESSION}; {missing}"),
@@ -356,7 +376,11 @@ impl SourceRunner {
             refresh.note_message();
         }
         let retained = publish.retain.then(|| publish.clone());
-        Ok(match (converter.convert(publish), retained) {
+        let converted = converter.convert(publish);
+        if let (Converted::Message(operation, _), Line::First) = (&converted, line) {
+            refresh.note_topic(operation);
+        }
+        Ok(match (converted, retained) {
             (Converted::Message(operation, _), _) if line == Line::Second && refresh.has_heard(&operation) => None,
             (Converted::Message(operation, position), Some(retained)) => {
                 let is_old = match line {

@@ -23,9 +23,9 @@ pub(super) struct Subscribing {
 }
 
 impl Subscribing {
-    /// Retained messages are sent only for a new subscription, unless the version is 3.1.1.
-    pub(super) fn subscribe(&mut self, session: &mut Session, filters: &[String]) {
-        self.request(session, filters, RetainHandling::SendIfNew, None);
+    /// With 3.1.1, retained messages are sent whatever `values` says.
+    pub(super) fn subscribe(&mut self, session: &mut Session, filters: &[String], values: RetainHandling) {
+        self.request(session, filters, values, None);
     }
 
     /// Retained messages are sent for each subscription that is not shared.

@@ -5,12 +5,13 @@ use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use banyan_api::job::JobState;
+use banyan_api::link::MqttVersion;
 use banyan_api::source::SourceSettings;
 use banyan_core::command::{JobChange, Quota, SetQuota};
 use banyan_core::keyspace::job::SourceOffset;
 use banyan_core::metadata::Metadata;
 use banyan_core::topic::TopicName;
-use banyan_mqtt::packet::{ConnAck, Publish, SubAck};
+use banyan_mqtt::packet::{ConnAck, Publish, RetainHandling, SubAck};
 use banyan_mqtt::{Packet, ProtocolVersion, QoS, ReasonCode};
 use banyan_service::jobs::encode;
 use banyan_service::jobs::sources::{SourceDefinition, SourceKind};
@@ -337,14 +338,18 @@ async fn a_packet_has_at_most_8_filters_and_a_smaller_grant_is_reported() {
     }
 }
 
+async fn send_values(script: &mut Script, count: u16) {
+    for number in 1..=count {
+        script.send(&value(number, &format!("t/{number}"), 1)).await;
+        assert_eq!(script.next().await, Some(Packet::PubAck(ack(number))));
+    }
+}
+
 /// A source that has had 500 values, and has just connected again.
 async fn reconnected_with_many_values() -> (Arc<Cluster>, Arc<Node>, FakeBroker, Script) {
     let (cluster, node, mut broker) = source();
     let mut script = subscribed(&cluster, &mut broker).await;
-    for number in 1..=500 {
-        script.send(&value(number, &format!("t/{number}"), 1)).await;
-        assert_eq!(script.next().await, Some(Packet::PubAck(ack(number))));
-    }
+    send_values(&mut script, 500).await;
     drop(script);
     let script = broker.accept(with_session(true)).await;
     (cluster, node, broker, script)
@@ -414,4 +419,89 @@ async fn a_second_connection_never_erases_the_session_of_the_source() {
         (&b"link"[..], false)
     );
     assert_matches!(again.next().await, Some(Packet::Subscribe(_)));
+}
+
+/// Answers each SUBSCRIBE of a second connection with the values `t/1` to `t/COUNT`, until it ends.
+async fn serve_second(broker: &mut FakeBroker, count: u16) {
+    let _probe = broker.accept(with_session(false)).await;
+    let mut second = broker.accept(with_session(false)).await;
+    while let Some(Packet::Subscribe(_)) = second.next().await {
+        for number in 1..=count {
+            let Packet::Publish(mut publish) = value(number, &format!("t/{number}"), 2) else {
+                unreachable!()
+            };
+            (publish.qos, publish.packet_id) = (QoS::AtMostOnce, None);
+            second.send(&Packet::Publish(publish)).await;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_values_of_an_added_filter_do_not_enter_the_queue() {
+    let (cluster, mut both) = (Cluster::new(), definition("events/#"));
+    add(&cluster, "events/#");
+    let (_node, mut broker) = (cluster.start(1), FakeBroker::start(&cluster));
+    let _former = subscribed(&cluster, &mut broker).await;
+    both.settings.filters.push("t/#".to_owned());
+    cluster.change::<SourceKind>(put(encode(&both), false));
+    let mut first = broker.accept(with_session(true)).await;
+    let Some(Packet::Subscribe(subscribe)) = first.next().await else {
+        panic!("no SUBSCRIBE")
+    };
+    assert_eq!(subscribe.filters[1].retain_handling, RetainHandling::DoNotSend);
+    let granted = SubAck {
+        packet_id: subscribe.packet_id,
+        reasons: vec![ReasonCode::GrantedQoS1; 2],
+        ..SubAck::default()
+    };
+    first.send(&Packet::SubAck(granted)).await;
+    let has_all = |_: &_| payload_bytes(&cluster, "t/600").is_some();
+    let served = async {
+        serve_second(&mut broker, 600).await;
+        cluster.await_report::<SourceKind>(has_all).await
+    };
+    assert_eq!(beside(&mut first, served).await.progress.gap, None);
+}
+
+/// A source with MQTT 3.1.1 that has had 500 values, and has just connected after a pause.
+async fn resumed_with_many_values() -> (Arc<Cluster>, Arc<Node>, FakeBroker, Script) {
+    let (cluster, mut old) = (Cluster::new(), definition("t/#"));
+    old.settings.mqtt.version = Some(MqttVersion::V3);
+    cluster.add::<SourceKind>(NAME, &SourceOffset::default(), &old);
+    let (node, mut broker) = (cluster.start(1), FakeBroker::start(&cluster));
+    let mut script = subscribed(&cluster, &mut broker).await;
+    send_values(&mut script, 500).await;
+    cluster.set_paused::<SourceKind>(true);
+    while script.next().await.is_some() {}
+    cluster.set_paused::<SourceKind>(false);
+    let script = broker.accept(with_session(true)).await;
+    (cluster, node, broker, script)
+}
+
+#[tokio::test(start_paused = true)]
+async fn with_3_1_1_a_waiting_message_makes_a_subscribe_needless() {
+    let (cluster, _node, mut broker, mut first) = resumed_with_many_values().await;
+    send_values(&mut first, 1).await;
+    let has_all = |_: &_| payload_bytes(&cluster, "t/600").is_some();
+    let served = async {
+        serve_second(&mut broker, 600).await;
+        cluster.await_report::<SourceKind>(has_all).await
+    };
+    assert_eq!(beside(&mut first, served).await.progress.gap, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn values_that_overflow_the_queue_are_a_gap() {
+    let (cluster, _node, mut broker, mut first) = resumed_with_many_values().await;
+    answer_subscribe(&mut first, ReasonCode::GrantedQoS1).await;
+    send_values(&mut first, 550).await;
+    let served = async {
+        serve_second(&mut broker, 600).await;
+        cluster
+            .await_report::<SourceKind>(|report| report.progress.gap.is_some())
+            .await
+    };
+    let gap = beside(&mut first, served).await.progress.gap.unwrap();
+    assert!(gap.reason.contains("overflowed"), "{}", gap.reason);
+    assert_eq!(payload_bytes(&cluster, "t/600"), Some(2));
 }
