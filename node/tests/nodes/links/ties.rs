@@ -1,9 +1,12 @@
 //! Changes with the same timestamp end equal in linked and synced clusters.
 
+use banyan_api::source::Source;
+use banyan_mqtt::packet::QoS;
+use banyan_testing::client::message;
 use banyan_testing::packets::{state, with_properties};
 use banyan_testing::wait::until;
 
-use super::{PATIENCE, ok, record, url};
+use super::{PATIENCE, ok, once, record, url};
 use crate::in_process::Node;
 
 const TIME_S: u64 = 1_700_000_000;
@@ -66,4 +69,26 @@ fn changes_that_cross_on_the_way_end_equal() {
     there.client("last").write("site/end", "1");
     record(&here, "site/end");
     assert_eq!(here.get("/v1/topics/site/door").1, "closed");
+}
+
+#[test]
+fn a_source_gets_the_change_that_it_has_missed() {
+    let (here, there) = (Node::start(), Node::start());
+    ok(&here, &format!("source set down site/# --from {}", url(&there)));
+    report(&there, "open");
+    await_door(&here, "open");
+    ok(&here, "source pause down");
+    once(&here, "/v1/sources/down", |source: &Source| {
+        source.progress.connected.is_none()
+    });
+    // With QoS 0 the change does not wait in the session, so it arrives after a later message.
+    let (mut door, time) = (there.client("door"), TIME_S.to_string());
+    let change = with_properties(
+        message("site/door", "closed", QoS::AtMostOnce, true),
+        &[("timestamp", &time)],
+    );
+    door.publish_unacknowledged(change).unwrap();
+    door.write("site/later", "1");
+    ok(&here, "source run down");
+    await_door(&here, "closed");
 }

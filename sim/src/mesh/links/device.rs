@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 
 use super::far::FarBroker;
 use super::ledger::{Sent, payload};
-use super::plan::{FAR, LinksPlan};
+use super::plan::{FAR, Imaging, LinksPlan};
 use crate::client::mqtt::{Incoming, MqttClient, SessionOptions};
 use crate::cluster::node::mqtt_address;
 use crate::components::clock::simulated_us;
@@ -36,6 +36,8 @@ pub(super) struct Device<'a> {
     mesh: &'a Mesh,
     place: usize,
     roots: Vec<String>,
+    /// A rollback takes tie numbers back, so it would leave the greater ones of the other clusters in force.
+    has_ties: bool,
     rng: StdRng,
     count: u64,
 }
@@ -66,6 +68,7 @@ impl<'a> Device<'a> {
             mesh,
             place,
             roots: plan.roots(place),
+            has_ties: place != FAR && !matches!(plan.imaging, Imaging::RolledBack(_)),
             rng: stream(mesh.seed, &format!("messages of device{place}")),
             count: 0,
         }
@@ -131,7 +134,7 @@ impl<'a> Device<'a> {
         if kind == "set" {
             let number = simulated_us() / TURNOVER_US + self.rng.random_range(0..3);
             kept = format!("{kept}{number}");
-            if number.is_multiple_of(2) && self.place != FAR {
+            if number.is_multiple_of(2) && self.has_ties {
                 metadata.user_property("banyan-timestamp", "1000000000");
             }
             if self.rng.random_bool(0.15) {

@@ -6,13 +6,15 @@ use bytes::Bytes;
 
 use super::{JobState, Jobs, changed_job};
 use crate::command::{ChangeSource, Delete, Import, Operation, PeerPosition, Put};
+use crate::control::tie_of;
+use crate::feature::BREAKS_TIES;
 use crate::keyspace::DefinitionKind;
 use crate::keyspace::job::{SourceJob, SourceOffset, fingerprints, source_secret_key};
 use crate::keyspace::sync::Table;
 use crate::planted::{Bug, planted};
 use crate::state::former::CONVERGES_LINKS;
 use crate::state::rows::{Rows, TopicKey};
-use crate::state::topics::Topics;
+use crate::state::topics::{Current, Topics};
 use crate::state::write::{Author, Writer};
 use crate::state::{Applied, ApplyError, Outcome, StateSnapshot, SyncRefusal};
 use crate::store::{StoreError, StoreSnapshot};
@@ -153,7 +155,7 @@ impl StateSnapshot {
 
 /// Whether the source has had `message`, so that it is left out.
 fn is_repetition(
-    writer: &Writer<'_>,
+    writer: &mut Writer<'_>,
     offset: &SourceOffset,
     message: &Operation,
     place: Option<PeerPosition>,
@@ -169,21 +171,37 @@ fn is_repetition(
     Ok(position <= offset.last_value && (is_proven || is_known(writer.rows, writer.topics, message)?))
 }
 
-/// Whether the topic has the timestamp of a value or deletion, or a later one. The message would count as a late write.
-fn is_known(rows: &Rows, topics: &Topics, message: &Operation) -> Result<bool, ApplyError> {
+/// Whether the topic has the timestamp and the tie number of a value or deletion, or later ones. The message would count as a late write.
+fn is_known(rows: &mut Rows, topics: &Topics, message: &Operation) -> Result<bool, ApplyError> {
     let (Operation::Put(Put {
-        topic, timestamp_us, ..
+        topic,
+        timestamp_us,
+        metadata,
+        ..
     })
     | Operation::Delete(Delete {
-        topic, timestamp_us, ..
+        topic,
+        timestamp_us,
+        metadata,
+        ..
     })) = message
     else {
         return Ok(false);
     };
-    let current = topics.current(rows, &TopicKey::of(topic))?;
+    let key = TopicKey::of(topic);
+    let current = topics.current(rows, &key)?;
     let known_us = rows.plausible_timestamp_us(&current);
+    if timestamp_us.is_none() || known_us != *timestamp_us {
+        return Ok(timestamp_us.is_some() && known_us > *timestamp_us);
+    }
     // An empty retained message without a value leaves no tombstone at its origin, so the next value can have the same timestamp.
-    let is_other_kind = current.record().is_some() != matches!(message, Operation::Put(_));
-    let is_tie = known_us == *timestamp_us && is_other_kind && rows.level() >= CONVERGES_LINKS;
-    Ok(timestamp_us.is_some() && known_us >= *timestamp_us && !is_tie)
+    if current.record().is_some() != matches!(message, Operation::Put(_)) {
+        return Ok(rows.level() < CONVERGES_LINKS);
+    }
+    let tie = tie_of(metadata);
+    Ok(match current {
+        _ if tie == 0 || rows.level() < BREAKS_TIES => true,
+        Current::Tombstone(tombstone) => tie <= tombstone.tie,
+        _ => tie <= tie_of(&topics.record(rows, &key)?.metadata()),
+    })
 }
