@@ -63,6 +63,8 @@ pub(super) struct Journal {
     versions: BTreeMap<String, Vec<usize>>,
     /// The quota of each subtree, by the revision from which it applies.
     quotas: BTreeMap<String, BTreeMap<u64, Option<Quota>>>,
+    /// See [`surplus`](Self::surplus).
+    surpluses: [BTreeMap<String, u64>; 2],
 }
 
 /// The member `n` of a JSON payload.
@@ -142,6 +144,7 @@ impl Journal {
             changes: Vec::new(),
             versions: BTreeMap::new(),
             quotas: BTreeMap::new(),
+            surpluses: Default::default(),
         }
     }
 
@@ -164,8 +167,36 @@ impl Journal {
                 versions.insert(*revision, *quota);
             }
         }
+        self.surpluses = [
+            self.surpluses_at(*effects.revisions.end()),
+            std::mem::take(&mut self.surpluses[0]),
+        ];
         let changes = first..self.changes.len();
         Some(Entry { effects, changes })
+    }
+
+    /// The bytes that the quotas above databases count beside the values. The tests of the core check them against the documents.
+    fn surpluses_at(&self, revision: u64) -> BTreeMap<String, u64> {
+        let definitions = self.state().definitions();
+        let has_database = |root: &str| {
+            definitions
+                .databases
+                .iter()
+                .any(|one| is_within(root, one.name.as_str()))
+        };
+        let rows = definitions.quotas.iter().filter(|(root, _)| has_database(root));
+        rows.map(|(root, row)| {
+            (
+                root.to_string(),
+                row.bytes.saturating_sub(self.usage_at(root, revision)[0]),
+            )
+        })
+        .collect()
+    }
+
+    /// The bytes that the quota of `root` counts beside the values, after the last entry and before it.
+    pub(super) fn surplus(&self, root: &str) -> [u64; 2] {
+        (self.surpluses.each_ref()).map(|all| all.get(root).copied().unwrap_or(0))
     }
 
     /// The state of the reference replica after the last entry.
@@ -221,11 +252,12 @@ impl Journal {
         })
     }
 
-    /// Whether a value of `bytes` on `topic` would have added to an exceeded quota, if it had followed `revision`.
+    /// Whether a value of `bytes` on `topic` would have added to an exceeded quota, if it had followed `revision` of the last entry.
     pub(super) fn lacks_room(&self, topic: &str, bytes: u64, revision: u64) -> bool {
         let old = self.value_at(topic, revision).map_or([0, 0], |value| [value.bytes, 1]);
         self.quotas_at(topic, revision).any(|(root, limits)| {
-            let (used, new) = (self.usage_at(root, revision), [bytes, 1]);
+            let (mut used, new, [after, before]) = (self.usage_at(root, revision), [bytes, 1], self.surplus(root));
+            used[0] += after.max(before);
             (0..2).any(|unit| new[unit] > old[unit] && used[unit] + new[unit] - old[unit] > limits[unit])
         })
     }

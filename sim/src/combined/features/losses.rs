@@ -36,7 +36,7 @@ const ATTACHMENTS: &str = "attachments that outlast a write";
 
 /// These topics are too deep for the filters of groups and sinks.
 const DOOR: &str = "own/of/door/state";
-const JOB: &str = "own/of/worker/job";
+pub(super) const JOB: &str = "own/of/worker/job";
 pub(super) const COMMAND: &str = "own/of/pump/command";
 const DATABASE: &str = "documents";
 /// The failures of a message from which it is given up.

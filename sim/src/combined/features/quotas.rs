@@ -95,7 +95,8 @@ impl Feature for Quotas {
         for (root, row) in
             rows.filter(|(_, row)| row.uncounted.is_none() && revision > *entry.effects.revisions.start())
         {
-            let (counted, stored) = ([row.bytes, row.topics], journal.usage_at(root, revision));
+            let counted = [row.bytes - journal.surplus(root)[0], row.topics];
+            let stored = journal.usage_at(root, revision);
             if counted != stored {
                 let message = format!(
                     "at revision {revision}, {root} has {stored:?} bytes and topics, and its quota counts {counted:?}"

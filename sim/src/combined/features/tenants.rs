@@ -3,7 +3,7 @@
 use banyan_core::command::Operation;
 use banyan_core::state::{Assigned, CloseReason, Outcome};
 
-use super::{Feature, Kind};
+use super::{Feature, Kind, losses};
 use crate::combined::Breach;
 use crate::combined::journal::{Entry, Journal, is_within};
 use crate::combined::world::World;
@@ -27,7 +27,8 @@ impl Feature for Tenants {
         let journal = world.journal.borrow();
         let customer_of = |who: &Principal| world.customers.iter().find(|customer| customer.has_user(who));
         let owner_of = |fence| customer_of(journal.connection(fence)?.who.as_ref()?);
-        for assigned in &entry.effects.applied.assigned {
+        let assigned = entry.effects.applied.assigned.iter();
+        for assigned in assigned.filter(|assigned| assigned.change.topic.as_str() != losses::JOB) {
             let customer = owner_of(assigned.fence).expect("only customers join groups");
             let topic = assigned.change.topic.as_str();
             let letter = letter_of(&journal, assigned);
