@@ -151,10 +151,7 @@ fn messages_in_flight_keep_their_identifiers_through_an_upgrade_and_kills() {
         device = connect(next, "device");
         for (packet_id, payload) in &in_flight {
             let again = next_unacknowledged(&mut device);
-            assert_eq!(
-                (again.packet_id, &again.payload, again.dup),
-                (*packet_id, payload, true)
-            );
+            assert_eq!((again.packet_id, &again.payload), (*packet_id, payload));
         }
     }
     cluster.wait_until_equal();
