@@ -23,6 +23,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::{Feature, Kind, full_disks};
+use crate::client::http::encoded;
 use crate::client::mqtt::{Incoming, MqttError};
 use crate::combined::Breach;
 use crate::combined::journal::{Entry, unwrapped};
@@ -38,7 +39,7 @@ const ATTACHMENTS: &str = "attachments that outlast a write";
 const DOOR: &str = "own/of/door/state";
 pub(super) const JOB: &str = "own/of/worker/job";
 pub(super) const COMMAND: &str = "own/of/pump/command";
-const DATABASE: &str = "documents";
+const DATABASE: &str = "own/of/documents";
 /// The failures of a message from which it is given up.
 const REPORTS_MAX: u32 = 5;
 
@@ -189,14 +190,17 @@ async fn replace_documents(world: &World) {
         .await;
     while operator.goes_on(500..=2_000).await {
         let (number, value) = operator.new_body();
-        let path = format!("{DATABASE}/d{number}");
+        let (topic, path) = (
+            format!("{DATABASE}/d{number}"),
+            format!("{}/d{number}", encoded(DATABASE)),
+        );
         let document = json!({ "_attachments": { "photo": { "content_type": "image/png", "data": "AAAA" } } });
         if let Some((201, _)) = operator.request("PUT", &format!("/couch/{path}"), &document).await
-            && let Some((200, _)) = operator.request("PUT", &format!("/v1/topics/{path}"), &value).await
+            && let Some((200, _)) = operator.request("PUT", &format!("/v1/topics/{topic}"), &value).await
             && let Some(read) = operator.get(&format!("/couch/{path}")).await
         {
             let found = json!([read["n"], read["_attachments"]["photo"]["length"]]);
-            world.compare((ID, ATTACHMENTS), &path, &found, &json!([number, 3]));
+            world.compare((ID, ATTACHMENTS), &topic, &found, &json!([number, 3]));
         }
     }
 }
