@@ -153,6 +153,12 @@ impl Inboxes {
     pub(super) fn set_active(&mut self, name: &LinkName, is_active: bool) {
         if let Some(inbox) = self.inboxes.get_mut(name) {
             inbox.active_at = is_active.then(Instant::now);
+            // Their commit may have taken effect, and only a message with DUP is compared with those that the source has had.
+            for held in &mut inbox.taken {
+                if let Incoming::Packet(Packet::Publish(publish)) = &mut held.message {
+                    publish.dup = true;
+                }
+            }
             inbox.taken.append(&mut inbox.waiting);
             inbox.waiting = std::mem::take(&mut inbox.taken);
             // A source that is away must not hold the memory for large messages.
