@@ -3,6 +3,7 @@
 //! Every node that applies an index must have the same entry there. The collector reads each entry from the first node
 //! that has applied it, and compares its id with those of other nodes later.
 
+use banyan_node::server::Server;
 use banyan_storage::log::{EntryId, EntryKind, LogEntry};
 use bytes::Bytes;
 
@@ -40,11 +41,11 @@ impl LogCollector {
         for node in cluster.up().iter().map(|id| &cluster.nodes()[id]) {
             let Some(server) = node.server() else { continue };
             let applied = server.replica().applied().index;
-            let next = self.next();
-            if applied < next {
+            if applied < self.next() {
                 continue;
             }
-            let mut from = next;
+            self.collect_purged(cluster, &server);
+            let mut from = self.next();
             while let Ok(entries) = server.replica().log().read(from..applied + 1) {
                 let Some(last) = entries.last() else { break };
                 from = last.id.index + 1;
@@ -53,6 +54,24 @@ impl LogCollector {
                     break;
                 }
             }
+        }
+    }
+
+    /// A node that is short of memory may apply and purge an entry within one step. Other nodes still have it, and it is committed if it
+    /// has the term of the last entry that `server` has applied.
+    fn collect_purged(&mut self, cluster: &Cluster, server: &Server) {
+        let entry_of = |server: &Server, index: u64| {
+            let entries = server.replica().log().read(index..index + 1).ok()?;
+            entries.into_iter().find(|entry| entry.id.index == index)
+        };
+        while entry_of(server, self.next()).is_none()
+            && let Some(applied) = server.replica().snapshot().applied
+            && applied.index >= self.next()
+            && let Some(entry) = (cluster.nodes().values())
+                .filter_map(|node| entry_of(&*node.server()?, self.next()))
+                .find(|entry| entry.id.term == applied.term)
+        {
+            self.add(&entry);
         }
     }
 
