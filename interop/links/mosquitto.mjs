@@ -93,7 +93,7 @@ await step('3,000 values do not fit into the default queue, but all arrive, and 
     for (const topic of range(3_000)) await device.publishAsync(`many/value/${topic}`, payload, { qos, retain: true })
   }
   const count = async (/** @type {string} */ payload) =>
-    (await nodes[0].ctl('export many/value/#')).split('\n').filter((line) => line.includes(`"${payload}"`)).length
+    (await nodes[0].ctl('export --filter many/value/#')).split('\n').filter((line) => line.includes(`"${payload}"`)).length
   await publishValues('first', 1)
   await nodes[0].ctl(`source set many many/# --from ${mosquitto.url}`)
   await becomes(() => count('first'), 3_000)
