@@ -52,8 +52,14 @@ pub fn format_utc_seconds(time_us: u64) -> String {
 /// Parses date, time and offset of ISO 8601, such as `2026-12-01T08:00Z`, as microseconds.
 #[must_use]
 pub fn parse_date(text: &str) -> Option<u64> {
+    parse_signed_date(text)?.try_into().ok()
+}
+
+/// As [`parse_date`], also before 1970.
+#[must_use]
+pub fn parse_signed_date(text: &str) -> Option<i64> {
     let time = OffsetDateTime::parse(text, &Rfc3339).or_else(|_| OffsetDateTime::parse(text, &Iso8601::DEFAULT));
-    u64::try_from(time.ok()?.unix_timestamp_nanos() / 1_000).ok()
+    i64::try_from(time.ok()?.unix_timestamp_nanos() / 1_000).ok()
 }
 
 /// Parses a point in time as microseconds: Unix time in any unit, a [date](parse_date), or a distance from `now_us` such as `-10m` or

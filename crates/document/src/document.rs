@@ -83,6 +83,11 @@ pub(crate) fn is_binary(content_type: &str) -> bool {
         && (is_any(kind, &["audio", "font", "image", "video"]) || words.any(|word| is_any(word, &FORMATS)))
 }
 
+/// Whether `text` begins like an object or an array.
+pub(crate) fn begins_like_json(text: &str) -> bool {
+    text.trim_start_matches(BLANKS).starts_with(['{', '['])
+}
+
 impl<'a> Document<'a> {
     /// Parses a payload, ignoring a byte order mark. Text that is not JSON, such as `ON`, becomes a string.
     ///
@@ -103,7 +108,7 @@ impl<'a> Document<'a> {
         let text = text.strip_prefix('\u{feff}').unwrap_or(text);
         let payload = match Value::parse(text) {
             Ok(value) => value,
-            Err(error) if text.trim_start_matches(BLANKS).starts_with(['{', '[']) => {
+            Err(error) if begins_like_json(text) => {
                 return Err(Unreadable::Json(error));
             }
             Err(_) => Value::String(text.to_owned()),

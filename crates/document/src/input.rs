@@ -1,8 +1,10 @@
 //! What conditions and fields read of a document, and the sources that provide it: the document itself, or columns.
 
+use crate::date::begins_with_date;
 use crate::datum::Datum;
+use crate::lookup::{Miss, Node, Shape};
 use crate::object::Times;
-use crate::path::{Selector, SingularPath, descend_in};
+use crate::path::{Selector, SingularPath};
 use crate::{Document, Value};
 
 /// One fact about a document. Each can be kept as a column.
@@ -14,13 +16,22 @@ pub struct Input {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Reading {
-    Value,
+    Value(Shape),
     /// `true` if the path has a value.
     Presence,
     /// A string, or the text of another simple value as it is written.
     Text,
     /// The newest timestamp at the path, microseconds.
     Time,
+    /// `true` if the value is a string with a date, and otherwise absent.
+    HoldsDate,
+}
+
+impl Reading {
+    /// Whether it needs all that is at its path.
+    pub const fn needs_value(self) -> bool {
+        matches!(self, Self::Value(_) | Self::Text)
+    }
 }
 
 /// The inputs of one document. `column` is the place of `input` among those of its query.
@@ -79,27 +90,34 @@ impl<'a> Parsed<'a> {
         }
     }
 
-    fn at_path(&self, input: &Input, selectors: &[Selector]) -> Datum<'a> {
-        let value = Datum::of(descend_in(
-            self.is_object(),
-            &self.document_at(selectors).payload,
-            selectors,
-        ));
-        match (input.reading, value) {
-            (Reading::Value | Reading::Presence, _) | (_, Datum::Absent) | (Reading::Text, Datum::String(_)) => value,
-            (Reading::Text, Datum::Number(_)) => Datum::of(self.spelled_at(selectors)),
-            (Reading::Text, Datum::Null) => Datum::String("null"),
-            (Reading::Text, Datum::Bool(value)) => Datum::String(if value { "true" } else { "false" }),
-            (Reading::Text, Datum::Compound(_)) => Datum::Absent,
-            (Reading::Time, _) => {
-                let newest_us = self.times.and_then(|times| times.newest_us(selectors));
-                newest_us.map_or(Datum::Absent, |time_us| Datum::Number(time_us as f64))
-            }
-        }
+    fn at_path(&self, reading: Reading, selectors: &[Selector]) -> Result<Datum<'a>, Miss> {
+        let root = Node {
+            times: self.times.filter(|_| reading == Reading::Time),
+            ..Node::new(&self.document_at(selectors).payload, self.is_object())
+        };
+        let found = root.find(selectors)?;
+        let own = || Datum::of(Some(found.shaped(Shape::Own)));
+        Ok(match reading {
+            Reading::Value(shape) => Datum::of(Some(found.shaped(shape))),
+            Reading::Presence => Datum::Bool(true),
+            Reading::Time => (found.times).map_or(Datum::Absent, |times| Datum::Number(times.newest_us as f64)),
+            Reading::Text => match own() {
+                text @ Datum::String(_) => text,
+                Datum::Number(_) => Datum::of(self.spelled_at(selectors, Shape::Own)),
+                Datum::Null => Datum::String("null"),
+                Datum::Bool(value) => Datum::String(if value { "true" } else { "false" }),
+                _ => Datum::Absent,
+            },
+            Reading::HoldsDate => match own() {
+                Datum::String(text) if begins_with_date(text) => Datum::Bool(true),
+                _ => Datum::Absent,
+            },
+        })
     }
 
-    fn spelled_at(&self, selectors: &[Selector]) -> Option<&'a Value> {
-        descend_in(self.is_object(), self.document_at(selectors).spelled()?, selectors)
+    fn spelled_at(&self, selectors: &[Selector], shape: Shape) -> Option<&'a Value> {
+        let root = Node::new(self.document_at(selectors).spelled()?, self.is_object());
+        Some(root.find(selectors).ok()?.shaped(shape))
     }
 }
 
@@ -113,19 +131,18 @@ impl<'a> Source<'a> for Parsed<'a> {
     }
 
     fn get(&self, input: &Input, _: usize) -> Datum<'a> {
-        let value = match &input.path {
-            SingularPath::Payload(selectors) => self.at_path(input, selectors),
-            field => field.in_fields(&self.document.fields),
-        };
-        match input.reading {
-            Reading::Presence if !value.is_absent() => Datum::Bool(true),
-            _ => value,
+        match (&input.path, input.reading) {
+            (SingularPath::Payload(selectors), reading) => self.at_path(reading, selectors).unwrap_or_else(Miss::datum),
+            (field, reading) => match field.in_fields(&self.document.fields) {
+                value if reading == Reading::Presence && !value.is_absent() => Datum::Bool(true),
+                value => value,
+            },
         }
     }
 
     fn spelled(&self, input: &Input, _: usize) -> Option<&'a Value> {
         match (&input.path, input.reading) {
-            (SingularPath::Payload(selectors), Reading::Value) => self.spelled_at(selectors),
+            (SingularPath::Payload(selectors), Reading::Value(shape)) => self.spelled_at(selectors, shape),
             _ => None,
         }
     }

@@ -93,7 +93,7 @@ pub fn group(key: &[u8], level: usize) -> &[u8] {
 #[inline]
 pub(crate) fn put(datum: Datum<'_>, bytes: &mut Vec<u8>) {
     match datum {
-        Datum::Absent | Datum::Null => bytes.push(NULL),
+        Datum::Absent | Datum::Broken | Datum::Null => bytes.push(NULL),
         Datum::Bool(value) => bytes.push(if value { TRUE } else { FALSE }),
         Datum::Number(number) => {
             bytes.push(NUMBER);

@@ -7,9 +7,11 @@
 //! | `value` | JSON values as JavaScript sees them |
 //! | [`exact`] | integers that a double would round |
 //! | [`key`] | an encoding of values whose byte order is the order of keys |
+//! | `date` | the times in conditions and in payloads |
 //! | `document` | the payload and the fields of a record |
 //! | `scanner` | the tokens of RFC 9535, and syntax errors |
 //! | `path` | selects values from a document |
+//! | `lookup` | follows a path through topics and their values |
 //! | `datum`, `input` | a value within a condition; what a condition reads of a document |
 //! | `condition` | logical expressions over paths |
 //! | `pruning` | parses only what some paths read |
@@ -25,11 +27,13 @@
 pub mod alert;
 pub mod columns;
 mod condition;
+mod date;
 mod datum;
 mod document;
 pub mod exact;
 mod input;
 pub mod key;
+mod lookup;
 mod object;
 mod path;
 mod pruning;
@@ -38,6 +42,7 @@ mod scanner;
 mod value;
 
 pub use condition::{Condition, Parameters};
+pub use datum::number_in;
 pub use document::{Document, Fields, Unreadable};
 pub use input::Input;
 pub use object::{Children, Fit, Folded, Object, Part};

@@ -1,7 +1,7 @@
 //! Objects: a subtree as one JSON value, nested by the levels of its topics.
 //!
 //! A topic without children is its payload. One with children is a JSON object of those, with its own payload in `.value`.
-//! A path that finds no child looks there. The topics of alerts are children, but change neither the times nor the value of `$` itself.
+//! [Paths](crate::lookup) look there too. The topics of alerts are children, but change neither the times nor the value of `$` itself.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -69,7 +69,7 @@ pub struct Folded {
 /// The latest timestamp of a subtree, and those of its children if a condition needs them.
 #[derive(Debug)]
 pub(crate) struct Times {
-    newest_us: u64,
+    pub newest_us: u64,
     children: Vec<(String, Self)>,
 }
 
@@ -112,7 +112,7 @@ impl Children {
                 Some(Selector::Index(_)) => self.is_all = true,
                 None => {
                     self.is_all = true;
-                    self.has_whole |= matches!(input.reading, Reading::Value | Reading::Text);
+                    self.has_whole |= input.reading.needs_value();
                 }
             },
             SingularPath::Timestamp | SingularPath::Publisher => self.has_newest = true,
@@ -197,20 +197,10 @@ impl Folded {
 }
 
 impl Times {
-    /// The latest timestamp of the topics at or beneath the path, or that of the topic into whose value the path leads.
-    pub fn newest_us(&self, selectors: &[Selector]) -> Option<u64> {
-        let child = |wanted: &str| {
-            self.children
-                .iter()
-                .find(|(name, _)| name == wanted)
-                .map(|(_, times)| times)
-        };
-        match selectors.split_first() {
-            _ if self.children.is_empty() => Some(self.newest_us),
-            None => Some(self.newest_us),
-            Some((Selector::Name(name), rest)) if let Some(child) = child(name) => child.newest_us(rest),
-            Some(_) => child(OWN_VALUE)?.newest_us(selectors),
-        }
+    /// Those of the child `name`. A field of a value has the time of its topic.
+    pub fn within(&self, name: &str) -> &Self {
+        let child = self.children.iter().find(|(other, _)| other == name);
+        child.map_or(self, |(_, times)| times)
     }
 }
 

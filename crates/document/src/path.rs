@@ -6,9 +6,10 @@
 //! ```
 
 use std::borrow::Cow;
+use std::fmt;
 
 use crate::datum::Datum;
-use crate::object::OWN_VALUE;
+use crate::lookup::Node;
 use crate::scanner::Scanner;
 use crate::{Document, Fields, SyntaxError, Value};
 
@@ -136,37 +137,27 @@ impl SingularPath {
     }
 }
 
+impl fmt::Display for Selector {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Name(name) if Scanner::new(name).is_ok_and(|mut scanner| scanner.name() == name) => {
+                write!(formatter, ".{name}")
+            }
+            Self::Name(name) => write!(formatter, "[{}]", Value::String(name.clone())),
+            Self::Index(index) => write!(formatter, "[{index}]"),
+        }
+    }
+}
+
 pub(crate) fn level(topic: &str, index: i64) -> Datum<'_> {
     nth(topic.split('/'), index).map_or(Datum::Absent, Datum::String)
 }
 
 fn descend<'a>(start: &'a Value, selectors: &[Selector]) -> Option<&'a Value> {
-    descend_in(false, start, selectors)
+    Some(Node::new(start, false).find(selectors).ok()?.value)
 }
 
-/// If `is_object`, a selector that finds no child looks in the topic's own value.
-pub(crate) fn descend_in<'a>(is_object: bool, start: &'a Value, selectors: &[Selector]) -> Option<&'a Value> {
-    selectors.iter().try_fold(start, |mut value, selector| {
-        loop {
-            let child = match (value, selector) {
-                (Value::Array(elements), Selector::Index(index)) => nth(elements.iter(), *index),
-                (_, Selector::Name(name)) => field(value, name),
-                _ => None,
-            };
-            if child.is_some() || !is_object {
-                return child;
-            }
-            value = field(value, OWN_VALUE)?;
-        }
-    })
-}
-
-fn field<'a>(value: &'a Value, wanted: &str) -> Option<&'a Value> {
-    let Value::Object(fields) = value else { return None };
-    fields.iter().find(|(name, _)| name == wanted).map(|(_, value)| value)
-}
-
-fn nth<T>(mut items: impl DoubleEndedIterator<Item = T>, index: i64) -> Option<T> {
+pub(crate) fn nth<T>(mut items: impl DoubleEndedIterator<Item = T>, index: i64) -> Option<T> {
     let distance = usize::try_from(index.unsigned_abs()).ok()?;
     if index < 0 {
         items.nth_back(distance - 1)
@@ -191,10 +182,7 @@ pub(crate) fn scan_selectors(scanner: &mut Scanner<'_>) -> Result<Vec<Selector>,
     let mut selectors = Vec::new();
     while skip_wildcard(*scanner).or_else(|| skip_filter(*scanner)).is_none() {
         if scanner.accept_after_blanks(".") {
-            match scanner.name() {
-                "" => return Err(scanner.unexpected("a name after the dot, or brackets as in `$['a b'][0]`")),
-                name => selectors.push(Selector::Name(name.to_owned())),
-            }
+            selectors.push(Selector::Name(scan_name(scanner)?.to_owned()));
         } else if scanner.accept_after_blanks("[") {
             scanner.skip_blanks();
             selectors.push(match scanner.peek() {
@@ -207,6 +195,19 @@ pub(crate) fn scan_selectors(scanner: &mut Scanner<'_>) -> Result<Vec<Selector>,
         }
     }
     Ok(selectors)
+}
+
+/// A name after a dot. The error for a name such as `switch:0` shows its brackets.
+fn scan_name<'a>(scanner: &mut Scanner<'a>) -> Result<&'a str, SyntaxError> {
+    let (start, mut ahead) = (*scanner, *scanner);
+    let meant = ahead.take_while(|c| c.is_ascii_alphanumeric() || "_-:$@#%+~".contains(c) || !c.is_ascii());
+    match scanner.name() {
+        _ if meant.is_empty() => Err(start.unexpected("a name after the dot, or brackets as in `$['a b'][0]`")),
+        name if name == meant => Ok(name),
+        _ => Err(start.error(format!(
+            "`{meant}` needs brackets: write `['{meant}']` in place of `.{meant}`"
+        ))),
+    }
 }
 
 fn scan_index(scanner: &mut Scanner<'_>, expected: &str) -> Result<i64, SyntaxError> {

@@ -6,6 +6,8 @@ use serde::de::{DeserializeSeed, Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
 use crate::Value;
+use crate::date::begins_with_date;
+use crate::document::begins_like_json;
 use crate::input::{Input, Reading};
 use crate::object::OWN_VALUE;
 use crate::path::{Selector, SingularPath};
@@ -14,15 +16,19 @@ use crate::path::{Selector, SingularPath};
 #[derive(Default)]
 pub(crate) struct Paths {
     is_whole: bool,
+    /// Whether a string is kept if it holds a date.
+    keeps_date: bool,
     fields: Vec<(String, Self)>,
 }
 
 pub(crate) static WHOLE: Paths = Paths {
     is_whole: true,
+    keeps_date: false,
     fields: Vec::new(),
 };
 static NOTHING: Paths = Paths {
     is_whole: false,
+    keeps_date: false,
     fields: Vec::new(),
 };
 
@@ -31,23 +37,26 @@ impl Paths {
         let mut paths = Self::default();
         for Input { reading, path } in inputs {
             if let SingularPath::Payload(selectors) = path {
-                paths.add(selectors, matches!(reading, Reading::Value | Reading::Text));
+                paths.add(selectors, *reading);
             }
         }
         paths
     }
 
-    fn add(&mut self, selectors: &[Selector], reads_value: bool) {
+    fn add(&mut self, selectors: &[Selector], reading: Reading) {
         /// Bounds the recursion.
         const DEPTH_MAX: usize = 32;
         match selectors {
-            [] => self.is_whole |= reads_value,
+            [] => {
+                self.is_whole |= reading.needs_value();
+                self.keeps_date |= reading == Reading::HoldsDate;
+            }
             [Selector::Name(name), rest @ ..] if name != OWN_VALUE && rest.len() < DEPTH_MAX => {
                 if self.fields.iter().all(|(other, _)| other != name) {
                     self.fields.push((name.clone(), Self::default()));
                 }
                 let named = self.fields.iter_mut().filter(|(other, _)| other == name);
-                named.for_each(|(_, within)| within.add(rest, reads_value));
+                named.for_each(|(_, within)| within.add(rest, reading));
             }
             _ => self.is_whole = true,
         }
@@ -114,8 +123,13 @@ impl<'de> Visitor<'de> for &Paths {
             .ok_or_else(|| E::custom("number out of range"))
     }
 
-    fn visit_str<E>(self, _: &str) -> Result<Value, E> {
-        Ok(Value::Null)
+    fn visit_str<E>(self, text: &str) -> Result<Value, E> {
+        let matters = self.keeps_date && begins_with_date(text) || !self.fields.is_empty() && begins_like_json(text);
+        Ok(if matters {
+            Value::String(text.to_owned())
+        } else {
+            Value::Null
+        })
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut access: A) -> Result<Value, A::Error> {

@@ -6,6 +6,7 @@ use std::fmt;
 use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::datum::Datum;
 use crate::exact::is_long;
 
 /// A JSON value. `Display` writes compact JSON. `==` is the equality of keys: the order of fields matters.
@@ -28,6 +29,11 @@ pub enum Value {
 }
 
 impl Value {
+    /// The number that it is, or that a string [spells](crate::number_in).
+    pub fn as_number(&self) -> Option<f64> {
+        Datum::of(Some(self)).as_number()
+    }
+
     /// Parses a JSON text.
     ///
     /// # Errors

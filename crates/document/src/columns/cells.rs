@@ -24,6 +24,7 @@ const STRING: u16 = 0xFFF5;
 /// At its place in `parsed`.
 const PARSED: u16 = 0xFFF6;
 const UNKNOWN: u16 = 0xFFF7;
+const BROKEN: u16 = 0xFFF8;
 
 /// See the module.
 #[derive(Default)]
@@ -71,6 +72,7 @@ impl Cells {
             ..=NUMBER_MAX => Datum::Number(f64::from_bits(cell)),
             STRING => Datum::String(self.text(cell)),
             NULL => Datum::Null,
+            BROKEN => Datum::Broken,
             FALSE => Datum::Bool(false),
             TRUE => Datum::Bool(true),
             PARSED => Datum::of(self.parsed(cell).map(|parsed| &parsed.value)),
@@ -101,6 +103,7 @@ impl Cells {
     pub fn push<'a>(&mut self, datum: Datum<'_>, spelled: impl FnOnce() -> Option<&'a Value>) {
         match datum {
             Datum::Absent => self.push_tag(ABSENT),
+            Datum::Broken => self.push_tag(BROKEN),
             Datum::Null => self.push_tag(NULL),
             Datum::Bool(value) => self.push_tag(if value { TRUE } else { FALSE }),
             Datum::Number(number) if number.abs() < ROUNDED_MIN => self.cells.push(number.to_bits()),

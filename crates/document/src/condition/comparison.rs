@@ -1,16 +1,15 @@
-//! The comparison of two values (RFC 9535 §2.3.5.2.2), with times in any form and long integers by their digits.
+//! The comparison of two values (RFC 9535 §2.3.5.2.2), with times in any form, numbers within strings, and long integers by their digits.
 
 use std::cmp::Ordering;
-use std::collections::HashMap;
 
 use banyan_api::duration;
-use banyan_api::timestamp::parse_date;
 use banyan_core::timestamp::{MICROSECONDS_FROM, parse_timestamp_us};
 
+use super::equality::{equal, holds_exactly};
 use super::operand::{At, Operand};
 use super::scope::{Binding, Scope};
-use crate::Value;
-use crate::datum::{Datum, Kind, ROUNDED_MIN};
+use crate::date;
+use crate::datum::{Datum, Kind, ROUNDED_MIN, SPELLING_BYTES_MAX};
 use crate::input::Source;
 
 pub(super) struct Comparison {
@@ -21,6 +20,8 @@ pub(super) struct Comparison {
     text: Box<str>,
     /// Whether an operand is a time or an age.
     has_time: bool,
+    /// Whether it orders two paths, whose strings count as numbers if both spell one.
+    orders_paths: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -65,8 +66,9 @@ impl Comparison {
     }
 
     pub fn new(left: Operand, operator: Operator, right: Operand, text: &str) -> Self {
-        let is_of_time = |operand: &Operand| operand.is_time() || matches!(operand, Operand::Age(_));
+        let is_of_time = |operand: &Operand| operand.is_time() || operand.is_age();
         Self {
+            orders_paths: operator.is_order() && left.is_path() && right.is_path(),
             has_time: is_of_time(&left) || is_of_time(&right),
             left,
             operator,
@@ -78,9 +80,10 @@ impl Comparison {
     #[inline]
     pub fn holds<'a>(&'a self, scope: &Scope<'_, 'a, impl Source<'a>>, at: At<'_, 'a>) -> bool {
         let (one, other) = (self.left.value(scope, at), self.right.value(scope, at));
-        match self.has_time {
-            true => self.holds_with_time(scope, at, one, other),
-            false => (self.operator.compare_plain(one, other)).unwrap_or_else(|| self.holds_for(scope, at, one, other)),
+        match (one, other) {
+            _ if self.has_time => self.holds_with_time(scope, at, one, other),
+            (Datum::String(_), Datum::String(_)) if self.orders_paths => self.holds_for(scope, at, one, other),
+            _ => (self.operator.compare_plain(one, other)).unwrap_or_else(|| self.holds_for(scope, at, one, other)),
         }
     }
 
@@ -101,10 +104,11 @@ impl Comparison {
             if matches!((own, value), (Datum::Number(_), Datum::String(_))) {
                 let needed = if operand.is_time() { Kind::Time } else { Kind::Number };
                 scope.findings.expect(&self.text, value, needed);
+                return matches!(self.operator, Operator::NotEqual);
             }
         }
-        watch_age(scope, left, (right, other));
-        watch_age(scope, right, (left, one));
+        watch_age(scope, at, left, (right, other));
+        watch_age(scope, at, right, (left, one));
         self.holds_for(scope, at, one, other)
     }
 
@@ -115,6 +119,12 @@ impl Comparison {
         one: Datum<'_>,
         other: Datum<'_>,
     ) -> bool {
+        let are_texts = matches!((one, other), (Datum::String(_), Datum::String(_)));
+        if (self.orders_paths || !are_texts)
+            && let Some((one, other)) = one.as_number().zip(other.as_number())
+        {
+            return self.operator.accepts(self.order_of_numbers(scope, at, one, other));
+        }
         let (found, model) = if self.left.is_constant() {
             (other, one)
         } else {
@@ -123,21 +133,36 @@ impl Comparison {
         if let Some(needed) = model.kind() {
             scope.findings.expect(&self.text, found, needed);
         }
-        let order = match (one, other) {
-            (Datum::Number(one), Datum::Number(other)) => {
-                let is_rounded = one == other && one.abs() >= ROUNDED_MIN;
-                let both = is_rounded.then(|| self.left.digits(scope, at).zip(self.right.digits(scope, at)));
-                match both.flatten() {
-                    Some((left, right)) if one < 0.0 => (right.len(), right).cmp(&(left.len(), left)),
-                    Some((left, right)) => (left.len(), left).cmp(&(right.len(), right)),
-                    None => one.partial_cmp(&other).unwrap_or(Ordering::Equal),
+        let is_equal = match (one, other) {
+            (Datum::String(one), Datum::String(other)) => return self.operator.accepts(one.cmp(other)),
+            _ if self.operator.is_order() => {
+                if found.kind() == model.kind() {
+                    scope.findings.expect(&self.text, found, Kind::Number);
                 }
+                return false;
             }
-            (Datum::String(one), Datum::String(other)) => one.cmp(other),
-            _ if equal(one, other) => Ordering::Equal,
-            _ => return matches!(self.operator, Operator::NotEqual),
+            (Datum::Compound(one), Datum::Compound(other)) => {
+                holds_exactly(scope, at, [(&self.left, one), (&self.right, other)], equal)
+            }
+            _ => one == other,
         };
-        self.operator.accepts(order)
+        is_equal == matches!(self.operator, Operator::Equal)
+    }
+
+    fn order_of_numbers<'a>(
+        &'a self,
+        scope: &Scope<'_, 'a, impl Source<'a>>,
+        at: At<'_, 'a>,
+        one: f64,
+        other: f64,
+    ) -> Ordering {
+        let is_rounded = one == other && one.abs() >= ROUNDED_MIN;
+        let both = is_rounded.then(|| self.left.digits(scope, at).zip(self.right.digits(scope, at)));
+        match both.flatten() {
+            Some((left, right)) if one < 0.0 => (right.len(), right).cmp(&(left.len(), left)),
+            Some((left, right)) => (left.len(), left).cmp(&(right.len(), right)),
+            None => one.partial_cmp(&other).unwrap_or(Ordering::Equal),
+        }
     }
 }
 
@@ -156,6 +181,10 @@ impl Operator {
             (Datum::Bool(one), Datum::Bool(other), Self::NotEqual) => one != other,
             _ => return None,
         })
+    }
+
+    const fn is_order(self) -> bool {
+        !matches!(self, Self::Equal | Self::NotEqual)
     }
 
     const fn accepts(self, order: Ordering) -> bool {
@@ -177,35 +206,44 @@ fn beside<'a, S>(
     (operand, value): (&'a Operand, Datum<'a>),
     (other, time): (&Operand, Datum<'_>),
 ) -> Datum<'a> {
-    if let (Operand::Age(_), Datum::String(text)) = (other, value)
-        && operand.is_constant()
-        && let Ok(length) = duration::parse(text)
-    {
-        return Datum::Number(length.as_secs_f64());
-    }
-    if !other.is_time() || operand.is_time() || matches!(operand, Operand::Age(_)) {
+    if matches!(value, Datum::String(text) if text.len() > SPELLING_BYTES_MAX) {
         return value;
     }
-    let parse = |text: &str| parse_timestamp_us(text).ok()?.or_else(|| parse_date(text));
+    if let (Operand::Age(..), Datum::String(text)) = (other, value) {
+        let length = || duration::parse(text).ok().filter(|_| operand.is_constant());
+        let seconds = value.as_number().or_else(|| Some(length()?.as_secs_f64()));
+        return seconds.map_or(value, Datum::Number);
+    }
+    if !other.is_time() || operand.is_time() || operand.is_age() {
+        return value;
+    }
+    let parse = |text: &str| Some(parse_timestamp_us(text).ok()?? as f64);
     let written = operand.constant(scope).and_then(|constant| constant.text());
     let time_us = match (value, written, time) {
-        (Datum::String(text), ..) => parse(text),
+        (Datum::String(text), ..) => date::time_us(text),
         // Such a timestamp is a counter, which a client compares with another one that it has read.
-        (.., Datum::Number(time_us)) if time_us < MICROSECONDS_FROM as f64 => None,
-        (_, Some(text), _) if !text.contains(['e', 'E']) => parse(text),
+        (.., Datum::Number(time_us)) if time_us < MICROSECONDS_FROM as f64 && matches!(other, Operand::Input(..)) => {
+            None
+        }
+        (_, Some(text), _) if text.len() <= SPELLING_BYTES_MAX && !text.contains(['e', 'E']) => parse(text),
         (Datum::Number(number), ..) => parse(&number.to_string()),
         _ => None,
     };
-    time_us.map_or(value, |time_us| Datum::Number(time_us as f64))
+    time_us.map_or(value, Datum::Number)
 }
 
 /// Notes when `operand`, if it is an age, reaches `value`, which is that of `other`.
-fn watch_age<'a>(scope: &Scope<'_, 'a, impl Source<'a>>, operand: &'a Operand, (other, value): (&Operand, Datum<'_>)) {
-    if let (Operand::Age(time), Datum::Number(seconds)) = (operand, value)
-        && let Datum::Number(newest_us) = time.value(scope, None)
+fn watch_age<'a>(
+    scope: &Scope<'_, 'a, impl Source<'a>>,
+    at: At<'_, 'a>,
+    operand: &'a Operand,
+    (other, value): (&Operand, Datum<'_>),
+) {
+    if let (Operand::Age(time, _), Datum::Number(seconds)) = (operand, value)
+        && let Datum::Number(newest_us) = time.value(scope, at)
     {
         // Two ages keep their difference, once neither timestamp is in the future.
-        let seconds = if matches!(other, Operand::Age(_)) { 0.0 } else { seconds };
+        let seconds = if other.is_age() { 0.0 } else { seconds };
         // This may be a microsecond early, and `>` holds a microsecond later than `==`.
         let reached_us = scope
             .ages_from_us
@@ -214,31 +252,5 @@ fn watch_age<'a>(scope: &Scope<'_, 'a, impl Source<'a>>, operand: &'a Operand, (
         if scope.now_us <= reached_us.saturating_add(1) {
             scope.findings.review_at(reached_us.max(scope.now_us + 1));
         }
-    }
-}
-
-/// Unlike the equality of keys, this ignores the order of fields.
-pub(super) fn equal(left: Datum<'_>, right: Datum<'_>) -> bool {
-    let are_equal = |left, right| equal(Datum::of(Some(left)), Datum::of(right));
-    match (left, right) {
-        (Datum::Compound(left), Datum::Compound(right)) => match (left, right) {
-            _ if std::ptr::eq(left, right) => true,
-            (Value::Array(left), Value::Array(right)) if left.len() == right.len() => {
-                left.iter().zip(right).all(|(left, right)| are_equal(left, Some(right)))
-            }
-            (Value::Object(left), Value::Object(right)) if left.len() == right.len() => {
-                if left.iter().zip(right).all(|((one, _), (other, _))| one == other) {
-                    return left
-                        .iter()
-                        .zip(right)
-                        .all(|((_, left), (_, right))| are_equal(left, Some(right)));
-                }
-                let right: HashMap<_, _> = right.iter().map(|(name, value)| (name, value)).collect();
-                left.iter()
-                    .all(|(name, value)| are_equal(value, right.get(name).copied()))
-            }
-            _ => false,
-        },
-        _ => left == right,
     }
 }

@@ -2,8 +2,11 @@
 
 use std::collections::HashSet;
 
+use unicode_normalization::UnicodeNormalization;
+
 use crate::Value;
-use crate::datum::{Datum, Kind, ROUNDED_MIN};
+use crate::datum::{Datum, Kind, number_in};
+use crate::exact::is_long;
 
 /// A text up to this length is searched without a copy, bytes.
 const SHORT_TEXT_BYTES_MAX: usize = 128;
@@ -27,11 +30,34 @@ enum Form {
 #[derive(Default)]
 struct Set {
     strings: HashSet<String>,
-    /// Sorted, each with its digits if it is a long integer.
-    numbers: Vec<(f64, Option<Box<str>>)>,
+    numbers: Numbers,
+    /// The numbers that its strings spell.
+    spelled: Numbers,
     /// `null`, `true` and `false`.
     others: Vec<Value>,
     kinds: Vec<Kind>,
+}
+
+/// Sorted, each with its digits if it is a long integer.
+#[derive(Default)]
+struct Numbers(Vec<(f64, Option<Box<str>>)>);
+
+impl Numbers {
+    fn push(&mut self, number: f64, text: Option<&str>) {
+        let digits = text.filter(|_| is_long(number)).and_then(digits);
+        self.0.push((number, digits.map(Box::from)));
+    }
+
+    fn sort(&mut self) {
+        self.0.sort_by(|(one, _), (other, _)| one.total_cmp(other));
+    }
+
+    fn has<'a>(&self, number: f64, digits: impl Fn() -> Option<&'a str>) -> bool {
+        let first = self.0.partition_point(|(other, _)| *other < number);
+        let mut equal = self.0.iter().skip(first).take_while(|(other, _)| *other == number);
+        let digits = is_long(number).then(digits).flatten();
+        equal.any(|(_, other)| digits.zip(other.as_deref()).is_none_or(|(one, other)| one == other))
+    }
 }
 
 impl Constant {
@@ -58,21 +84,17 @@ impl Constant {
             match &element.value {
                 Value::String(text) => {
                     set.strings.insert(text.clone());
+                    if let Some(number) = number_in(text) {
+                        set.spelled.push(number, Some(text));
+                    }
                 }
-                Value::Number(number) => {
-                    // Only a number that a double may have rounded needs its digits.
-                    let digits = if number.abs() >= ROUNDED_MIN {
-                        element.text().and_then(digits)
-                    } else {
-                        None
-                    };
-                    set.numbers.push((*number, digits.map(Box::from)));
-                }
+                Value::Number(number) => set.numbers.push(*number, element.text()),
                 other if set.others.contains(other) => {}
                 other => set.others.push(other.clone()),
             }
         }
-        set.numbers.sort_by(|(one, _), (other, _)| one.total_cmp(other));
+        set.numbers.sort();
+        set.spelled.sort();
         Self {
             value: Value::Array(elements.into_iter().map(|element| element.value).collect()),
             form: Form::Set(Box::new(set)),
@@ -100,25 +122,23 @@ impl Constant {
         }
     }
 
-    /// The type of an element, if this is an array with none of the type `kind`.
-    pub fn other_kind_than(&self, kind: Kind) -> Option<Kind> {
-        match &self.form {
-            Form::Set(set) if !set.kinds.contains(&kind) => set.kinds.first().copied(),
-            _ => None,
-        }
+    /// The type of an element, if this is an array with none that `value` could equal.
+    pub fn other_kind_than(&self, value: Datum<'_>) -> Option<Kind> {
+        let Form::Set(set) = &self.form else { return None };
+        let has_numbers = !set.numbers.0.is_empty() || !set.spelled.0.is_empty();
+        let fits = set.kinds.contains(&value.kind()?) || has_numbers && value.as_number().is_some();
+        set.kinds.first().copied().filter(|_| !fits)
     }
 
     /// Whether this is an array that has `element`. `digits` returns those of a long integer.
-    pub fn has<'a>(&self, element: Datum<'_>, digits: impl FnOnce() -> Option<&'a str>) -> bool {
+    pub fn has<'a>(&self, element: Datum<'_>, digits: impl Fn() -> Option<&'a str>) -> bool {
         let Form::Set(set) = &self.form else { return false };
         match element {
-            Datum::String(text) => set.strings.contains(text),
-            Datum::Number(number) => {
-                let first = set.numbers.partition_point(|(other, _)| *other < number);
-                let mut equal = set.numbers.iter().skip(first).take_while(|(other, _)| *other == number);
-                let digits = (number.abs() >= ROUNDED_MIN).then(digits).flatten();
-                equal.any(|(_, other)| digits.zip(other.as_deref()).is_none_or(|(one, other)| one == other))
+            Datum::String(text) => {
+                let is_number = || number_in(text).is_some_and(|number| set.numbers.has(number, &digits));
+                set.strings.contains(text) || !set.numbers.0.is_empty() && is_number()
             }
+            Datum::Number(number) => set.numbers.has(number, &digits) || set.spelled.has(number, &digits),
             other => set.others.iter().any(|value| Datum::of(Some(value)) == other),
         }
     }
@@ -129,8 +149,12 @@ pub(super) fn digits(text: &str) -> Option<&str> {
     Some(text.trim_start_matches('-')).filter(|digits| digits.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
-/// Through the upper case, so that `ß` equals `SS`, and both forms of `σ` are one.
+/// Through the upper case, so that `ß` equals `SS`, and both forms of `σ` are one. The result is composed, so `u` is no part of `ü`.
 fn without_case(text: &str) -> String {
-    let upper = text.chars().flat_map(char::to_uppercase);
-    upper.flat_map(char::to_lowercase).collect()
+    if text.is_ascii() {
+        return text.to_ascii_lowercase();
+    }
+    let lower = text.nfd().flat_map(char::to_uppercase).flat_map(char::to_lowercase);
+    // The Turkish `İ` becomes an `i` with a second dot.
+    lower.nfc().collect::<String>().replace("i\u{307}", "i")
 }

@@ -1,11 +1,12 @@
 //! A parsed condition and its evaluation (RFC 9535 §2.3.5.2).
 
-use super::comparison::{Bound, Comparison, equal};
-use super::operand::{At, Element, Operand, child, digits_in};
+use super::comparison::{Bound, Comparison};
+use super::equality::{holds_exactly, includes, is_element};
+use super::operand::{At, Element, Operand, child};
 use super::regexp::Regexp;
 use super::scope::{Binding, Scope};
 use crate::Value;
-use crate::datum::{Datum, Kind, ROUNDED_MIN};
+use crate::datum::{Datum, Kind};
 use crate::input::Source;
 
 pub(super) enum Expression {
@@ -23,6 +24,8 @@ pub(super) enum Test {
     /// `contains()`, with a constant.
     Contains(Operand),
     In(Operand),
+    /// `includes()`, with the part.
+    Includes(Operand),
     /// `[?…]`: one of its children meets this.
     HasChild(Expression),
 }
@@ -37,7 +40,7 @@ impl Expression {
             Self::Test(_, test, _) => match &**test {
                 Test::Matches(regexp) => regexp.bytes(),
                 Test::HasChild(condition) => condition.regexp_bytes(),
-                Test::Contains(_) | Test::In(_) => 0,
+                Test::Contains(_) | Test::In(_) | Test::Includes(_) => 0,
             },
         }
     }
@@ -95,22 +98,29 @@ impl Test {
             }
             (Self::HasChild(_), other) => expect(other, Kind::Array),
             (Self::In(list), value) => match (list.constant(scope), list.value(scope, at)) {
-                (Some(list), _) => match value.kind().and_then(|kind| list.other_kind_than(kind)) {
+                (Some(list), _) => match list.other_kind_than(value) {
                     Some(needed) => expect(value, needed),
                     None => list.has(value, || subject.digits(scope, at)),
                 },
-                (None, Datum::Compound(Value::Array(elements))) => {
-                    let is_long = matches!(value, Datum::Number(number) if number.abs() >= ROUNDED_MIN);
-                    let digits = is_long
-                        .then(|| subject.digits(scope, at).zip(list.spelled(scope, at)))
-                        .flatten();
-                    elements.iter().enumerate().any(|(index, element)| {
-                        let both = digits.and_then(|(own, spelled)| Some((own, digits_in(child(spelled, index)?)?)));
-                        equal(value, Datum::of(Some(element))) && both.is_none_or(|(own, other)| own == other)
-                    })
+                (None, Datum::Compound(array @ Value::Array(_))) => {
+                    let is_in = |value: &Value| holds_exactly(scope, at, [(subject, value), (list, array)], is_element);
+                    value.with_value(is_in) == Some(true)
                 }
                 (None, other) => expect(other, Kind::Array),
             },
+            (Self::Includes(part), whole) => {
+                let wanted = part.value(scope, at);
+                if wanted.kind() == Some(Kind::Object) {
+                    expect(whole, Kind::Object);
+                }
+                let is_included = |wanted: &Value| {
+                    let test = |whole: &Value| holds_exactly(scope, at, [(subject, whole), (part, wanted)], includes);
+                    whole
+                        .with_value(test)
+                        .unwrap_or_else(|| *wanted == Value::Object(Vec::new()))
+                };
+                wanted.with_value(is_included) != Some(false)
+            }
         }
     }
 }

@@ -7,7 +7,7 @@ use super::parse::{self, Parsed};
 use super::{Binding, Parameters, Scope};
 use crate::datum::Datum;
 use crate::exact::{is_long, long_of};
-use crate::input::{Input, Reading, Source};
+use crate::input::{Input, Source};
 
 /// A path that selects at most one value, or a function.
 pub struct Field {
@@ -38,10 +38,12 @@ impl Field {
     }
 
     pub(crate) fn is_function(&self) -> bool {
-        match &self.parsed.root {
-            Operand::Input(input, _) => input.reading != Reading::Value,
-            other => matches!(other, Operand::Call(_)),
-        }
+        !self.parsed.root.is_path()
+    }
+
+    /// Whether its type can differ between objects.
+    pub(crate) const fn has_any_type(&self) -> bool {
+        self.parsed.root.is_path() && matches!(self.parsed.root, Operand::Input(..))
     }
 
     /// Appends its inputs to `inputs`.

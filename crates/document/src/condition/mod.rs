@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `parse` | the grammar and its limits |
 //! | `expression`, `comparison`, `operand` | the parsed form and its evaluation |
+//! | `equality` | `==` and `includes()` for arrays and objects |
 //! | `scope` | the input of an evaluation |
 //! | `field` | a single operand, outside a condition |
 //! | `constant` | literals |
@@ -15,6 +16,7 @@
 
 mod comparison;
 mod constant;
+mod equality;
 mod expression;
 mod field;
 mod operand;
@@ -31,7 +33,7 @@ use self::expression::Expression;
 pub use self::field::Field;
 pub use self::parameters::Parameters;
 use self::parse::{Needs, Parsed};
-pub(crate) use self::scope::{Binding, Findings, Mismatch, Scope};
+pub(crate) use self::scope::{Binding, Findings, Mismatch, Scope, excerpt};
 use crate::document::alone_if_large;
 use crate::input::{self, Input, Source};
 use crate::{Document, Fields, SyntaxError};
@@ -112,7 +114,8 @@ impl Condition {
     /// Evaluates the condition.
     ///
     /// A path alone tests for presence, also of `false` and `null`. An absent value equals only another absent value, and
-    /// `!=` negates `==`. Only two numbers or two strings can be less than each other (§2.3.5.2.2).
+    /// `!=` negates `==`. Only two numbers or two strings have an order. Unlike in §2.3.5.2.2, that also holds for `<=` and `>=`, and
+    /// a string that spells a number is that number beside one.
     pub fn is_met(&self, document: &Document<'_>) -> bool {
         self.is_met_in(&Scope {
             source: &input::Parsed {

@@ -3,11 +3,12 @@
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::constant::{Constant, digits};
-use super::scope::{Binding, Scope};
-use crate::Value;
+use super::scope::{Binding, Mismatch, Scope};
 use crate::datum::{Datum, Kind};
 use crate::input::{Input, Reading, Source};
-use crate::path::{Selector, SingularPath, descend_in, level};
+use crate::lookup::{Node, Shape};
+use crate::path::{Selector, SingularPath, level};
+use crate::{Value, date};
 
 /// The mean radius of the earth, metres.
 const EARTH_RADIUS_M: f64 = 6_371_008.8;
@@ -22,9 +23,9 @@ pub(super) enum Operand {
     /// `topic`, or one of its levels.
     Topic(Option<i64>),
     /// A path that begins with `@`.
-    Relative(Vec<Selector>),
-    /// `age()` of a time.
-    Age(Box<Operand>),
+    Relative(Vec<Selector>, Shape),
+    /// `age()` of a time. For a path, the second operand tells whether that [holds a date](Reading::HoldsDate).
+    Age(Box<Operand>, Option<Box<Operand>>),
     Call(Box<Call>),
 }
 
@@ -39,6 +40,7 @@ pub(super) struct Call {
 pub(super) enum Function {
     Length,
     Number,
+    Date,
     Distance,
     Bucket,
 }
@@ -58,7 +60,13 @@ impl Operand {
     #[inline]
     pub fn value<'a>(&'a self, scope: &Scope<'_, 'a, impl Source<'a>>, at: At<'_, 'a>) -> Datum<'a> {
         match self {
-            Self::Input(input, place) => scope.source.get(input, scope.binding.first_column + place),
+            Self::Input(input, place) => match scope.source.get(input, scope.binding.first_column + place) {
+                Datum::Broken => {
+                    scope.findings.note(Mismatch::Broken(input));
+                    Datum::Absent
+                }
+                value => value,
+            },
             Self::Literal(_) | Self::Parameter(_) => Datum::of(self.constant(scope).map(|constant| &constant.value)),
             _ => self.computed(scope, at),
         }
@@ -68,13 +76,18 @@ impl Operand {
         match self {
             Self::Topic(None) => Datum::String(scope.source.topic()),
             Self::Topic(Some(index)) => level(scope.source.topic(), *index),
-            Self::Relative(path) => Datum::of(at.and_then(|at| descend_in(scope.source.is_object(), at.value, path))),
-            Self::Age(time) => match time.value(scope, at) {
-                Datum::Number(time_us) => {
-                    Datum::Number(scope.now_us.saturating_sub(scope.ages_from_us.max(time_us as u64)) as f64 / 1e6)
+            Self::Relative(path, shape) => Datum::of(at.and_then(|at| within(scope, at.value, path, *shape))),
+            Self::Age(time, holds_date) => {
+                if let Some(operand @ Self::Input(input, _)) = holds_date.as_deref()
+                    && !operand.value(scope, at).is_absent()
+                {
+                    scope.findings.note(Mismatch::HoldsDate(input));
                 }
-                _ => Datum::Absent,
-            },
+                let Datum::Number(time_us) = time.value(scope, at) else {
+                    return Datum::Absent;
+                };
+                Datum::Number(scope.now_us.saturating_sub(scope.ages_from_us.max(time_us as u64)) as f64 / 1e6)
+            }
             Self::Call(call) => call.result(scope, at).map_or(Datum::Absent, Datum::Number),
             Self::Input(..) | Self::Literal(_) | Self::Parameter(_) => self.value(scope, at),
         }
@@ -106,22 +119,34 @@ impl Operand {
         }
     }
 
-    /// Whether it is `timestamp` or `time()`.
+    /// Whether it is `timestamp`, `time()` or `date()`.
     pub fn is_time(&self) -> bool {
-        matches!(self, Self::Input(input, _) if input.reading == Reading::Time || input.path == SingularPath::Timestamp)
+        match self {
+            Self::Input(input, _) => input.reading == Reading::Time || input.path == SingularPath::Timestamp,
+            Self::Call(call) => matches!(call.function, Function::Date),
+            _ => false,
+        }
     }
 
-    /// The digits of a number that is written as an integer.
+    pub const fn is_age(&self) -> bool {
+        matches!(self, Self::Age(..))
+    }
+
+    /// Whether it is a path, and neither a constant nor a function.
+    pub const fn is_path(&self) -> bool {
+        match self {
+            Self::Input(input, _) => matches!(input.reading, Reading::Value(_)),
+            other => matches!(other, Self::Topic(_) | Self::Relative(..)),
+        }
+    }
+
+    /// The digits of a number that is written as an integer, also within a string.
     pub fn digits<'a>(&'a self, scope: &Scope<'_, 'a, impl Source<'a>>, at: At<'_, 'a>) -> Option<&'a str> {
-        match (self.constant(scope), self) {
-            (Some(constant), _) => digits(constant.text()?),
-            // `number()` of a string has the digits of that.
-            (_, Self::Call(call)) if matches!(call.function, Function::Number) => {
-                let argument = call.arguments.first()?;
-                match argument.value(scope, at) {
-                    Datum::String(text) => digits(text.trim()).map(|digits| digits.trim_start_matches('0')),
-                    _ => argument.digits(scope, at),
-                }
+        match (self.value(scope, at), self.constant(scope), self) {
+            (Datum::String(text), ..) => digits(text.trim()).map(|digits| digits.trim_start_matches('0')),
+            (_, Some(constant), _) => digits(constant.text()?),
+            (.., Self::Call(call)) if matches!(call.function, Function::Number) => {
+                call.arguments.first()?.digits(scope, at)
             }
             _ => digits_in(self.spelled(scope, at)?),
         }
@@ -131,18 +156,14 @@ impl Operand {
     pub fn spelled<'a>(&'a self, scope: &Scope<'_, 'a, impl Source<'a>>, at: At<'_, 'a>) -> Option<&'a Value> {
         match self {
             Self::Input(input, place) => scope.source.spelled(input, scope.binding.first_column + place),
-            Self::Relative(path) => {
+            Self::Relative(path, shape) => {
                 let Element {
                     index,
                     container,
                     outer,
                     ..
                 } = at?;
-                descend_in(
-                    scope.source.is_object(),
-                    child(container.spelled(scope, *outer)?, *index)?,
-                    path,
-                )
+                within(scope, child(container.spelled(scope, *outer)?, *index)?, path, *shape)
             }
             _ => None,
         }
@@ -156,10 +177,7 @@ impl Call {
             scope.findings.expect(&self.text, found, needed);
             None
         };
-        let number = |value| match value {
-            Datum::Number(number) => Some(number),
-            other => expect(other, Kind::Number),
-        };
+        let number = |value| scope.findings.expect_number(&self.text, value);
         match (self.function, values.next()?) {
             (Function::Length, Datum::String(text)) => Some(text.chars().count() as f64),
             (Function::Length, Datum::Compound(Value::Array(elements))) => Some(elements.len() as f64),
@@ -170,6 +188,11 @@ impl Call {
                 parsed.or_else(|| number(value))
             }
             (Function::Number, value) => number(value),
+            (Function::Date, Datum::Number(number)) if let Some(time_us) = date::time_us(&number.to_string()) => {
+                Some(time_us)
+            }
+            (Function::Date, Datum::String(text)) if let Some(time_us) = date::time_us(text) => Some(time_us),
+            (Function::Date, other) => expect(other, Kind::Time),
             (Function::Bucket, Datum::String(text)) => Some(bucket(text)),
             (Function::Bucket, Datum::Number(number)) => Some(bucket(&Value::Number(number).to_string())),
             (Function::Bucket, other) => expect(other, Kind::String),
@@ -182,6 +205,16 @@ impl Call {
     }
 }
 
+fn within<'a>(
+    scope: &Scope<'_, 'a, impl Source<'a>>,
+    element: &'a Value,
+    path: &[Selector],
+    shape: Shape,
+) -> Option<&'a Value> {
+    let found = Node::new(element, scope.source.is_object()).find(path);
+    Some(found.ok()?.shaped(shape))
+}
+
 /// The element of an array, or the value of a field, at `index`.
 pub(super) fn child(container: &Value, index: usize) -> Option<&Value> {
     match container {
@@ -192,7 +225,7 @@ pub(super) fn child(container: &Value, index: usize) -> Option<&Value> {
 }
 
 /// The digits of a [spelled](Source::spelled) integer.
-pub(super) fn digits_in(spelled: &Value) -> Option<&str> {
+fn digits_in(spelled: &Value) -> Option<&str> {
     match spelled {
         Value::String(text) => digits(text),
         _ => None,

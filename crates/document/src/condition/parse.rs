@@ -5,11 +5,12 @@
 //! all      = basic *("&&" basic)
 //! basic    = ["!"] ("(" any ")" / path ["[?" any "]"] / test) / operand (operator operand / "in" array)
 //! test     = ("match(" / "search(") operand "," string ")" / "contains(" operand "," operand ")"
+//!            / "includes(" path "," path ")"
 //! operand  = literal / ":" name / path / function
 //! array    = "[" [literal *("," literal)] "]" / ":" name / path
 //! literal  = string / number / "true" / "false" / "null"
-//! function = ("length(" / "number(" / "bucket(") operand ")" / ("text(" / "time(" / "age(") path ")"
-//!            / "distance(" operand 3("," operand) ")"
+//! function = ("length(" / "number(" / "date(" / "bucket(") operand ")" / ("text(" / "time(") path ")"
+//!            / "age(" (path / function) ")" / "distance(" operand 3("," operand) ")"
 //! ```
 //!
 //! Within `[?…]`, each path begins with `@`.
@@ -21,6 +22,7 @@ use super::operand::{Call, Function, Operand};
 use super::parameters::{Expected, Use};
 use super::regexp::{Extent, Regexp};
 use crate::input::{Input, Reading};
+use crate::lookup::Shape;
 use crate::path::{SingularPath, scan_selectors, skip_filter, skip_wildcard};
 use crate::scanner::Scanner;
 use crate::{SyntaxError, Value};
@@ -168,9 +170,13 @@ impl Parser<'_> {
             self.enclosed(|parser| parser.regexp_arguments(Extent::Substring), ")")?
         } else if self.scanner.accept("contains(") {
             self.enclosed(Self::contains_arguments, ")")?
+        } else if self.scanner.accept("includes(") {
+            self.path_comparisons.spend(start)?;
+            self.enclosed(Self::includes_arguments, ")")?
         } else {
             let left = self.operand()?;
             match self.filter_or_list(&left, start)? {
+                Some(test @ Test::HasChild(_)) => (self.with_members(left), test),
                 Some(test) => (left, test),
                 None => return self.comparison_or_path(left, start),
             }
@@ -198,7 +204,7 @@ impl Parser<'_> {
         }
         ahead.skip_blanks();
         self.scanner = ahead;
-        if left.is_time() || matches!(left, Operand::Age(_)) {
+        if left.is_time() || left.is_age() {
             return Err(start.error("`in` is not available for times and ages: write `<`, `>` or `==`"));
         }
         let list = self.operand_of(Expected::Array)?;
@@ -208,7 +214,7 @@ impl Parser<'_> {
             path if is_of_payload(path) => self.path_comparisons.spend(start)?,
             _ => return Err(ahead.unexpected("an array such as `['a', 'b']`, a parameter, or a path")),
         }
-        Ok(Some(Test::In(list)))
+        Ok(Some(Test::In(self.with_members(list))))
     }
 
     fn comparison_or_path(&mut self, left: Operand, start: Scanner<'_>) -> Result<Expression, SyntaxError> {
@@ -216,8 +222,8 @@ impl Parser<'_> {
         let Some((_, operator)) = OPERATORS.into_iter().find(is_next) else {
             self.scanner.skip_blanks();
             return match left {
-                Operand::Topic(_) | Operand::Relative(_) => Ok(Expression::Exists(left)),
-                Operand::Input(input, _) if input.reading == Reading::Value => {
+                Operand::Topic(_) | Operand::Relative(..) => Ok(Expression::Exists(left)),
+                Operand::Input(input, _) if matches!(input.reading, Reading::Value(_)) => {
                     self.needs.inputs.pop();
                     Ok(Expression::Exists(self.input(Reading::Presence, input.path)))
                 }
@@ -253,6 +259,16 @@ impl Parser<'_> {
         Err(start.unexpected("the text to search for, as a string or a parameter"))
     }
 
+    fn includes_arguments(&mut self) -> Result<(Operand, Test), SyntaxError> {
+        let start = self.scanner;
+        let (whole, part) = (self.subject()?, self.operand()?);
+        if !is_of_payload(&whole) || !is_of_payload(&part) {
+            return Err(start
+                .error("`includes()` takes two paths: write `includes($.reported, $.desired)`, or `in` for an array"));
+        }
+        Ok((self.with_members(whole), Test::Includes(self.with_members(part))))
+    }
+
     /// The first argument of a search, and the comma after it.
     fn subject(&mut self) -> Result<Operand, SyntaxError> {
         let start = self.scanner;
@@ -286,7 +302,8 @@ impl Parser<'_> {
                 self.paths.spend(start)?;
                 self.scanner.accept("@");
                 let selectors = scan_selectors(&mut self.scanner)?;
-                self.refuse_wildcard().map(|()| Operand::Relative(selectors))
+                self.refuse_wildcard()
+                    .map(|()| Operand::Relative(selectors, Shape::Own))
             }
             ("", next) if next != Some('$') => Err(start.unexpected("a path such as `$.name`, or a value")),
             (name, Some('(')) => self.function(name, start),
@@ -295,7 +312,7 @@ impl Parser<'_> {
                 Ok(match self.path()? {
                     SingularPath::Topic => Operand::Topic(None),
                     SingularPath::TopicLevel(index) => Operand::Topic(Some(index)),
-                    path => self.input(Reading::Value, path),
+                    path => self.input(Reading::Value(Shape::Own), path),
                 })
             }
         }
@@ -346,12 +363,14 @@ impl Parser<'_> {
         let (function, count) = match name {
             "length" => (Function::Length, 1),
             "number" => (Function::Number, 1),
+            "date" => (Function::Date, 1),
             "bucket" => (Function::Bucket, 1),
             "distance" => (Function::Distance, 4),
-            "text" | "time" | "age" => return self.function_of_path(name, start),
+            "text" | "time" => return self.function_of_path(name, start),
+            "age" => return self.age(start),
             _ => {
-                let remedy = "write `length()`, `number()`, `text()`, `distance()` or `bucket()` as a value, and \
-                              `contains()`, `match()` or `search()` as a test";
+                let remedy = "write `length()`, `number()`, `text()`, `date()`, `distance()` or `bucket()` as a value, \
+                              and `contains()`, `includes()`, `match()` or `search()` as a test";
                 return Err(start.error(format!("`{name}()` is not available here: {remedy}")));
             }
         };
@@ -361,12 +380,13 @@ impl Parser<'_> {
             }
             match (parser.scanner, parser.operand()?) {
                 // A live result would not follow it.
-                (start, Operand::Age(_)) if name != "length" => {
+                (start, Operand::Age(..)) if name != "length" => {
                     Err(start.error("write `age()` outside of other functions"))
                 }
                 (start, constant) if parser.is_in_filter && count == 1 && constant.is_constant() => {
                     Err(start.unexpected("`@`, or a path that begins with it"))
                 }
+                (_, operand) if name == "length" => Ok(parser.with_members(operand)),
                 (_, operand) => Ok(operand),
             }
         };
@@ -388,14 +408,47 @@ impl Parser<'_> {
         if name == "text" {
             return Ok(self.input(Reading::Text, path));
         }
-        self.require_query(start, &format!("`{name}()`"));
-        self.needs.has_age |= name == "age";
-        let time = self.input(Reading::Time, path);
-        Ok(if name == "age" {
-            Operand::Age(Box::new(time))
-        } else {
-            time
-        })
+        self.require_query(start, "`time()`");
+        Ok(self.input(Reading::Time, path))
+    }
+
+    /// The age of a time, or of the write at a path.
+    fn age(&mut self, start: Scanner<'_>) -> Result<Operand, SyntaxError> {
+        self.require_query(start, "`age()`");
+        self.needs.has_age = true;
+        match self.enclosed(Self::operand, ")")? {
+            time if time.is_time() => Ok(Operand::Age(Box::new(time), None)),
+            Operand::Input(
+                Input {
+                    reading: Reading::Value(_),
+                    path: SingularPath::Payload(selectors),
+                },
+                _,
+            ) => {
+                self.needs.inputs.pop();
+                let mut input = |reading| Box::new(self.input(reading, SingularPath::Payload(selectors.clone())));
+                Ok(Operand::Age(
+                    input(Reading::Time),
+                    (!selectors.is_empty()).then(|| input(Reading::HoldsDate)),
+                ))
+            }
+            _ => Err(start.error(
+                "`age()` takes a path into the object, or a date: write `age($.state)` or `age(date($.state.seen))`",
+            )),
+        }
+    }
+
+    /// `operand` for a test of its elements or fields.
+    fn with_members(&mut self, operand: Operand) -> Operand {
+        match operand {
+            Operand::Relative(selectors, _) => Operand::Relative(selectors, Shape::Members),
+            Operand::Input(mut input, place) if is_of_payload(&operand) => {
+                input.reading = Reading::Value(Shape::Members);
+                self.needs.inputs.splice(place..=place, [input.clone()]);
+                Operand::Input(input, place)
+            }
+            other => other,
+        }
     }
 
     fn path(&mut self) -> Result<SingularPath, SyntaxError> {
@@ -473,9 +526,9 @@ impl Parser<'_> {
 fn is_of_payload(operand: &Operand) -> bool {
     match operand {
         Operand::Input(Input { reading, path }, _) => {
-            *reading == Reading::Value && matches!(path, SingularPath::Payload(_))
+            matches!(reading, Reading::Value(_)) && matches!(path, SingularPath::Payload(_))
         }
-        other => matches!(other, Operand::Relative(_)),
+        other => matches!(other, Operand::Relative(..)),
     }
 }
 

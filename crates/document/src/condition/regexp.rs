@@ -4,7 +4,7 @@
 //! costs the size of the expression per byte, which no useful limit keeps small. In return, expressions with too many states,
 //! such as `.*a.{20}`, are refused.
 //!
-//! `^` and `$` are anchors, as in the mappings of §5 and in the compliance suite of RFC 9535.
+//! `^` and `$` are anchors, as in the mappings of §5, because stored conditions use them so. RFC 9485 has them as ordinary characters.
 
 use std::str::Chars;
 

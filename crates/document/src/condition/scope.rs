@@ -6,6 +6,8 @@ use std::sync::Arc;
 
 use super::constant::Constant;
 use crate::datum::{Datum, Kind};
+use crate::input::Input;
+use crate::path::SingularPath;
 
 /// The values of the parameters of a condition or a field, and the place of its first input among those of its query.
 #[derive(Default)]
@@ -23,12 +25,18 @@ pub(crate) struct Findings<'a> {
     pub review_at_us: Cell<Option<u64>>,
 }
 
-/// A test or a function has met a value of another type.
+/// A test or a function has met another value than its author has expected.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Mismatch<'a> {
-    text: &'a str,
-    found: Kind,
-    needed: Kind,
+pub(crate) enum Mismatch<'a> {
+    Type {
+        text: &'a str,
+        found: Kind,
+        needed: Kind,
+    },
+    /// This path leads into text that begins like JSON.
+    Broken(&'a Input),
+    /// `age()` of this path counts from its write, although it holds a date. Only the author can tell whether that is wrong.
+    HoldsDate(&'a Input),
 }
 
 /// See the module.
@@ -45,11 +53,31 @@ pub(crate) struct Scope<'s, 'a, S> {
 impl<'a> Findings<'a> {
     /// Notes that `text` has met `found`, unless that is absent, `null` or of the `needed` type.
     pub fn expect(&self, text: &'a str, found: Datum<'_>, needed: Kind) {
-        if let Some(found) = found.kind().filter(|kind| *kind != needed)
-            && self.mismatch.get().is_none()
-        {
-            self.mismatch.set(Some(Mismatch { text, found, needed }));
+        if let Some(found) = found.kind().filter(|kind| *kind != needed) {
+            self.note(Mismatch::Type { text, found, needed });
         }
+    }
+
+    /// The number that `found` is or spells. Notes any other value, as [`expect`](Self::expect) does.
+    #[inline]
+    pub fn expect_number(&self, text: &'a str, found: Datum<'_>) -> Option<f64> {
+        let number = found.as_number();
+        if number.is_none() {
+            self.expect(text, found, Kind::Number);
+        }
+        number
+    }
+
+    #[cold]
+    pub(super) fn note(&self, mismatch: Mismatch<'a>) {
+        if !self.has_unreadable() {
+            self.mismatch.set(Some(mismatch));
+        }
+    }
+
+    /// Whether a value could not be judged.
+    pub fn has_unreadable(&self) -> bool {
+        !matches!(self.mismatch.get(), None | Some(Mismatch::HoldsDate(_)))
     }
 
     pub(super) fn review_at(&self, at_us: u64) {
@@ -60,18 +88,40 @@ impl<'a> Findings<'a> {
 
 impl fmt::Display for Mismatch<'_> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        /// A longer text is cut.
-        const CHARACTERS_MAX: usize = 80;
-        let (found, needed) = (self.found.with_article(), self.needed.with_article());
-        let text = self.text;
-        let cut = if self.text.chars().nth(CHARACTERS_MAX).is_some() {
-            "…"
-        } else {
-            ""
+        let path_of = |input: &Input| match &input.path {
+            SingularPath::Payload(selectors) => excerpt(
+                &selectors
+                    .iter()
+                    .fold("$".to_owned(), |path, one| format!("{path}{one}")),
+            ),
+            _ => String::new(),
         };
-        write!(
-            formatter,
-            "`{text:.CHARACTERS_MAX$}{cut}` finds {found}, but needs {needed}"
-        )
+        match *self {
+            Self::Type { text, found, needed } => {
+                let (text, found, needed) = (excerpt(text), found.with_article(), needed.with_article());
+                write!(formatter, "`{text}` finds {found}, but needs {needed}")
+            }
+            Self::Broken(input) => {
+                write!(
+                    formatter,
+                    "`{}` leads into broken JSON, or into JSON within a string",
+                    path_of(input)
+                )
+            }
+            Self::HoldsDate(input) => {
+                let path = path_of(input);
+                write!(
+                    formatter,
+                    "`{path}` holds a date, but `age()` counts from its write: write `age(date({path}))`, or `age(time({path}))` for the write"
+                )
+            }
+        }
     }
+}
+
+/// The beginning of a part of a query, for a message.
+pub(crate) fn excerpt(text: &str) -> String {
+    const CHARACTERS_MAX: usize = 80;
+    let cut = text.chars().nth(CHARACTERS_MAX).map_or("", |_| "…");
+    format!("{text:.CHARACTERS_MAX$}{cut}")
 }

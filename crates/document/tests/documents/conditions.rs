@@ -14,8 +14,8 @@ const GROUPS: [&[&str]; 22] = [
     &["1", "1.0"],
     &["300", "3e2", "3E+2", "0.3e3"],
     &[r#""""#],
-    &[r#""300""#],
-    &[r#""4""#],
+    &[r#""300 m""#],
+    &[r#""4 m""#],
     &[r#""Z""#],
     &[r#""a""#, r#""\u0061""#],
     &[r#""aa""#],
@@ -55,6 +55,7 @@ fn every_operator_compares_every_pair_of_values() {
             let equal = left_rank == right_rank;
             let less = is_ordered(left_rank, right_rank) && left_rank < right_rank;
             let greater = is_ordered(left_rank, right_rank) && left_rank > right_rank;
+            let is_level = equal && is_ordered(left_rank, right_rank);
             let payload = format!("[{left},{right}]");
             let is_literal = |text: &&str| !text.starts_with(['[', '{']);
             let lefts = [Some("$[0]"), Some(left).filter(is_literal)];
@@ -62,7 +63,7 @@ fn every_operator_compares_every_pair_of_values() {
             for (operator, expected) in
                 OPERATORS
                     .iter()
-                    .zip([equal, !equal, less, less || equal, greater, greater || equal])
+                    .zip([equal, !equal, less, less || is_level, greater, greater || is_level])
             {
                 for left in lefts.iter().flatten() {
                     for right in rights.iter().flatten() {
@@ -78,10 +79,9 @@ fn every_operator_compares_every_pair_of_values() {
 #[test]
 fn absent_values_are_equal_only_to_each_other() {
     for operator in OPERATORS {
-        let includes_equal = ["==", "<=", ">="].contains(&operator);
         assert_eq!(
             is_met(&format!("$.x {operator} $[3]"), "{}"),
-            includes_equal,
+            operator == "==",
             "{operator}"
         );
         for value in GROUPS.concat() {
@@ -286,7 +286,7 @@ fn filters_lists_and_functions() {
         ("$.ids[?@ == 9007199254740993] && !$.ids[?@ == 9007199254740992]", true),
         ("$.tags[?contains(@, 'ET') && @ in ['beta']]", true),
         ("7.0 in $.tags && !(9007199254740992 in $.ids)", true),
-        ("$.lat in [] || $.absent in [null] || $.lat in ['52.52']", false),
+        ("$.lat in [] || $.absent in [null] || $.lat in ['52.52 N']", false),
         ("contains($.name, 'SSE STR') && contains($.name, '')", true),
         ("contains($.lat, '52')", false),
         (
