@@ -142,7 +142,7 @@ test('rows enter, move and leave, and a pause and other types are stated', async
   await see(await cell(page, 'live/c', 'added'), 'new')
   assert.equal(await page.locator('input:focus').inputValue(), 'half typed')
   await filterBy(page, 'level', '<20')
-  await put({ 'live/b/level': '"7"' })
+  await put({ 'live/b/level': 'low' })
   await see(page, '1 object cannot be judged')
   await becomes(() => roots(page), ['live/c', 'live/a'])
 
@@ -416,7 +416,7 @@ test('a column finds a field of the own value, unless a child has its name', asy
 })
 
 test('doubts have their causes, and lead to their objects', async () => {
-  await put({ 'doubt/a/x': '1', 'doubt/b/x': '"7"', 'doubt/c/x': '2' })
+  await put({ 'doubt/a/x': '1', 'doubt/b/x': 'low', 'doubt/c/x': '2' })
   const page = await openTable('doubt/+', { where: '$.x < 9' })
   const doubts = page.getByRole('listitem')
   await see(doubts, /^doubt\/b: .*string/)

@@ -66,9 +66,9 @@ impl ClientCopy {
         let has_groups = matches!(result.query.goal, Goal::Groups { .. });
         ObjectUpdate {
             count: result.counts.matches,
-            mismatched: result.counts.mismatched,
+            mismatched: result.mismatched(),
             too_large: result.counts.too_large,
-            doubts: result.doubts().cloned().collect(),
+            doubts: result.doubts(),
             after: result.after(),
             removed_groups: has_groups.then(Vec::new),
             groups: has_groups.then(Vec::new),

@@ -12,6 +12,7 @@ use banyan_core::keyspace::topic::put_topic_key;
 
 use super::firsts::Firsts;
 use super::groups::Group;
+use super::mixture::{Mixture, Types};
 use super::share::{Doubt, Place, Share};
 use super::{Goal, Order, Query, TooLarge, raw};
 use crate::document::alone_if_large;
@@ -39,7 +40,8 @@ pub(super) struct Row {
 #[derive(Clone, Copy, Default)]
 pub(super) struct Counts {
     pub matches: u64,
-    pub mismatched: u64,
+    /// Without those of the [`Mixture`].
+    mismatched: u64,
     /// The mismatched objects that are too large.
     pub too_large: u64,
     /// The matches that are rows, or follow the rows.
@@ -58,6 +60,7 @@ pub struct Evaluation {
     pub(super) groups: BTreeMap<Vec<u8>, Group>,
     /// The first doubts, by the key of their root.
     doubts: Firsts<Vec<u8>, ObjectDoubt>,
+    mixture: Box<Mixture>,
     /// The roots whose verdict the clock may change, by that time.
     reviews: Firsts<(u64, String), ()>,
     /// The size of the texts of `rows`, and of the keys of `groups`.
@@ -116,6 +119,7 @@ impl Evaluation {
             rows: Firsts::default(),
             groups: BTreeMap::new(),
             doubts: Firsts::default(),
+            mixture: Box::default(),
             reviews: Firsts::default(),
             bytes: 0,
             is_touched: true,
@@ -245,6 +249,7 @@ impl Evaluation {
         !self.is_miscounted
             && self.rows.has(self.query.limit())
             && self.doubts.has(DOUBTS_MAX)
+            && self.mixture.has(DOUBTS_MAX)
             && self.reviews.admits(&(self.now_us + 1, String::new()))
             && (!self.is_touched || self.groups.values().all(Group::is_exact))
     }
@@ -282,6 +287,7 @@ impl Evaluation {
             + self.rows.held.len() * ENTRY_BYTES
             + self.groups.len() * group_bytes
             + self.doubts.held.len() * DOUBT_BYTES
+            + self.mixture.root_count() * ENTRY_BYTES
             + self.reviews.held.len() * (ENTRY_BYTES / 2 + root_bytes)
     }
 
@@ -295,9 +301,9 @@ impl Evaluation {
         let rows = self.rows.held.values().take(self.query.limit());
         Ok(ObjectPage {
             count: (!self.is_paged()).then_some(self.counts.matches),
-            mismatched: self.counts.mismatched,
+            mismatched: self.mismatched(),
             too_large: self.counts.too_large,
-            doubts: self.doubts().cloned().collect(),
+            doubts: self.doubts(),
             items: rows.map(|row| row.render(None)).collect(),
             groups: matches!(self.query.goal, Goal::Groups { .. }).then(|| groups.collect()),
             after: if self.is_paged() { None } else { self.after() },
@@ -305,8 +311,25 @@ impl Evaluation {
         })
     }
 
-    pub(super) fn doubts(&self) -> impl Iterator<Item = &ObjectDoubt> {
-        self.doubts.held.values().take(DOUBTS_MAX)
+    pub(super) fn mismatched(&self) -> u64 {
+        self.counts.mismatched + self.mixture.doubt_count()
+    }
+
+    pub(super) fn doubts(&self) -> Vec<ObjectDoubt> {
+        let fields = self.query.goal.fields();
+        let own = self
+            .doubts
+            .held
+            .iter()
+            .take(DOUBTS_MAX)
+            .map(|(key, doubt)| (key, doubt.clone()));
+        let by_key = BTreeMap::from_iter(own.chain(self.mixture.doubts(&fields, DOUBTS_MAX)));
+        by_key.into_values().take(DOUBTS_MAX).collect()
+    }
+
+    /// The most doubts of one kind that it holds.
+    const fn doubts_max(&self) -> usize {
+        DOUBTS_MAX + if self.is_live { SPARE_DOUBTS } else { 0 }
     }
 
     /// The position of its last row, if others follow.
@@ -335,6 +358,9 @@ impl Evaluation {
         if let Some(doubt) = share.doubt {
             self.insert_doubt(root(), doubt);
         }
+        if share.types != Types::default() {
+            self.mixture.add(share.types, &root, self.doubts_max());
+        }
         if self.is_live
             && let Some(at_us) = share.review_at_us
         {
@@ -358,8 +384,7 @@ impl Evaluation {
         if self.doubts.admits(&key) {
             let topic = root.to_owned();
             let cause = doubt.to_string();
-            let count_max = DOUBTS_MAX + if self.is_live { SPARE_DOUBTS } else { 0 };
-            self.doubts.insert(key, ObjectDoubt { topic, cause }, count_max);
+            self.doubts.insert(key, ObjectDoubt { topic, cause }, self.doubts_max());
         }
     }
 
@@ -396,6 +421,7 @@ impl Evaluation {
             return;
         };
         self.counts = counts;
+        self.mixture.remove(share.types, root);
         if share.doubt.is_some() {
             self.doubts.held.remove(&key_of(root));
         }

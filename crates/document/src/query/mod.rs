@@ -8,6 +8,7 @@
 //! | `sieve` | its short way for the usual conditions |
 //! | `firsts` | the least elements of a large set |
 //! | `groups` | counts and totals |
+//! | `mixture` | the fields that are numbers in some objects, and strings in others |
 //! | `order` | the order of a result, and positions in it |
 //! | `copy` | the changes that a client of a live result needs |
 //! | `select` | the paths and functions that are returned |
@@ -17,6 +18,7 @@ mod copy;
 mod evaluation;
 mod firsts;
 mod groups;
+mod mixture;
 mod order;
 mod pass;
 mod select;

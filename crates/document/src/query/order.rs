@@ -14,7 +14,7 @@ use crate::key;
 
 /// Values are ordered by this many bytes of their keys.
 const KEY_BYTES_MAX: usize = 1024;
-const FIELDS_MAX: usize = 4;
+pub(super) const FIELDS_MAX: usize = 4;
 
 /// The order of objects: by some fields, and then by topic. Objects without a field come after those with it.
 #[derive(Debug, Default)]

@@ -36,7 +36,7 @@ impl Query {
         } else if names.0.is_empty() {
             None
         } else {
-            names.of(folded.json())
+            names.of(&[folded.json()])
         };
         let computed = || {
             folded.with_source(|source| {
@@ -154,22 +154,19 @@ impl Names {
         }
     }
 
-    /// The selected fields of `json`; `None` if it has none of them.
-    fn of(&self, json: &str) -> Option<String> {
+    /// The selected fields; `None` if there are none. `candidates` are the texts of a child and of a field with the same name, among
+    /// which it chooses as a [path](crate::lookup) does.
+    fn of(&self, candidates: &[&str]) -> Option<String> {
         if self.0.is_empty() {
-            return Some(json.to_owned());
+            let is_simple = |json: &str| layers(json).last().is_none_or(|fields| fields.contains_key(OWN_VALUE));
+            let simple = candidates.iter().find(|json| candidates.len() == 1 || is_simple(json));
+            return simple.or(candidates.first()).map(|json| (*json).to_owned());
         }
-        let mut fields: BTreeMap<String, &RawValue> = serde_json::from_str(json).ok()?;
-        let mut own = fields.get(OWN_VALUE).copied();
-        while self.0.iter().any(|(name, _)| !fields.contains_key(name))
-            && let Some(inner) = own.and_then(|own| serde_json::from_str::<BTreeMap<String, &RawValue>>(own.get()).ok())
-        {
-            own = inner.get(OWN_VALUE).copied();
-            fields = inner.into_iter().chain(fields).collect();
-        }
+        let layers = Vec::from_iter(candidates.iter().flat_map(|json| layers(json)));
         let mut text = String::new();
         for (name, within) in &self.0 {
-            if let Some(value) = fields.get(name).and_then(|field| within.of(field.get())) {
+            let found = Vec::from_iter(layers.iter().filter_map(|fields| Some(fields.get(name)?.get())));
+            if let Some(value) = within.of(&found) {
                 text.push(if text.is_empty() { '{' } else { ',' });
                 push_quoted(name, &mut text);
                 text.extend([":", &value]);
@@ -177,4 +174,10 @@ impl Names {
         }
         (!text.is_empty()).then(|| text + "}")
     }
+}
+
+/// The fields of `json`, and then those of its own value.
+fn layers(json: &str) -> impl Iterator<Item = BTreeMap<String, &RawValue>> {
+    let fields_of = |json| serde_json::from_str::<BTreeMap<String, &RawValue>>(json).ok();
+    std::iter::successors(fields_of(json), move |fields| fields_of(fields.get(OWN_VALUE)?.get()))
 }

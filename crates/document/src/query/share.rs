@@ -5,10 +5,11 @@ use std::fmt;
 use banyan_api::object::OBJECT_BYTES_MAX;
 use banyan_core::keyspace::topic::put_topic_key;
 
+use super::mixture::Types;
 use super::order::put_rank;
-use super::{Goal, Query};
+use super::{Field, Goal, Query};
 use crate::condition::{Findings, Mismatch, Scope};
-use crate::datum::{Datum, Kind};
+use crate::datum::Datum;
 use crate::input::Source;
 use crate::{Fit, key};
 
@@ -16,6 +17,8 @@ use crate::{Fit, key};
 pub(super) struct Share<'a> {
     pub place: Place,
     pub doubt: Option<Doubt<'a>>,
+    /// Those of the fields by which it is ordered or grouped.
+    pub types: Types,
     /// The clock alone changes nothing before this time, microseconds; `None`: never.
     pub review_at_us: Option<u64>,
 }
@@ -42,11 +45,15 @@ pub(super) enum Doubt<'a> {
 }
 
 impl Share<'_> {
-    /// The share of an object without a doubt, which the clock cannot move.
+    /// The share that a [sieve](super::sieve) has found. It is beyond the rows only by the number in its one field.
     pub const fn at(place: Place) -> Self {
         Self {
             place,
             doubt: None,
+            types: Types {
+                numbers: matches!(place, Place::Beyond) as u8,
+                strings: 0,
+            },
             review_at_us: None,
         }
     }
@@ -76,18 +83,24 @@ impl Query {
                 .as_ref()
                 .is_none_or(|condition| condition.is_met_in(&scope));
         let is_cut = fit == Fit::Nothing || fit == Fit::Deciding && is_met && self.limit() > 0;
+        let mut types = Types::default();
         let place = match is_met {
             false => Place::Outside,
             true if is_cut => Place::Counted,
-            true => self.place_of(&scope, horizon, key),
+            true => self.place_of(&scope, horizon, key, &mut types),
         };
+        let doubt = match is_cut {
+            true => Some(Doubt::TooLarge),
+            false => findings.mismatch.get().map(Doubt::Mismatch),
+        };
+        // An object counts as one doubt at most.
+        if doubt.is_some() {
+            types.strings = 0;
+        }
         Share {
             place,
-            doubt: if is_cut {
-                Some(Doubt::TooLarge)
-            } else {
-                findings.mismatch.get().map(Doubt::Mismatch)
-            },
+            doubt,
+            types,
             review_at_us: findings.review_at_us.get(),
         }
     }
@@ -98,16 +111,21 @@ impl Query {
         scope: &Scope<'_, 'a, impl Source<'a>>,
         horizon: Option<&Vec<u8>>,
         key: &mut Vec<u8>,
+        types: &mut Types,
     ) -> Place {
         let mut scopes = self.of_fields.iter().map(|binding| Scope { binding, ..*scope });
+        let findings = scope.findings;
         let is_beyond = |rank: &Vec<u8>| horizon.is_some_and(|horizon| rank >= horizon);
         key.clear();
         let after = match &self.goal {
             Goal::Count => return Place::Counted,
             Goal::Page { .. } => None,
             Goal::Ordered { order, .. } => {
-                for ((field, is_descending), scope) in order.fields.iter().zip(scopes) {
-                    field.put_exact(&scope, |value| put_rank(value, *is_descending, key));
+                for (place, ((field, is_descending), scope)) in order.fields.iter().zip(scopes).enumerate() {
+                    field.put_exact(&scope, |value| {
+                        types.note(place, field, value);
+                        put_rank(value, *is_descending, key);
+                    });
                 }
                 // Most objects of a large set end here.
                 if is_beyond(key) {
@@ -117,18 +135,16 @@ impl Query {
             }
             Goal::Groups { by, total } => {
                 match by.as_ref().and_then(|field| Some((field, scopes.next()?))) {
-                    Some((field, scope)) => field.put_exact(&scope, |value| key::put(value, key)),
+                    Some((field, scope)) => field.put_exact(&scope, |value| {
+                        types.note(0, field, value);
+                        key::put(value, key);
+                    }),
                     None => key::put(Datum::Null, key),
                 }
-                let mut value =
-                    |field: &'a super::Field| scopes.next().map_or(Datum::Absent, |scope| field.value(&scope));
-                return Place::Group(total.as_ref().and_then(|total| match value(total) {
-                    Datum::Number(number) => Some(number),
-                    other => {
-                        scope.findings.expect(total.as_str(), other, Kind::Number);
-                        None
-                    }
-                }));
+                let total = total.as_ref().zip(scopes.next());
+                let number =
+                    |(total, scope): (&'a Field, _)| findings.expect_number(total.as_str(), total.value(&scope));
+                return Place::Group(total.and_then(number));
             }
         };
         put_topic_key(scope.source.topic().as_bytes(), key);

@@ -142,7 +142,7 @@ fn any_live_result_equals_a_new_answer_after_each_change() {
     const CONDITIONS: [&str; 5] = [
         "",
         "$.a < 300",
-        "$.a != $.b || !$.c",
+        "$.a != $.b || !$.c.d",
         "age($.a) > 5 && $.b != 3 && age($) < timestamp",
         "age($.c) >= $.b || age($.a) < age($.b)",
     ];
@@ -168,6 +168,7 @@ fn any_live_result_equals_a_new_answer_after_each_change() {
                 let member = *["a", "b", "c"].choose(&mut random).unwrap();
                 let payload = match (member, random.random_range(0..40)) {
                     (_, 0) => json!("7"),
+                    (_, 2) => json!("{broken"),
                     ("a", 1) => json!(1.7e308),
                     ("a", _) => json!(f64::from(random.random_range(0..6_000)) / 10.0),
                     _ => json!(random.random_range(0..9)),

@@ -1,10 +1,12 @@
-//! Documents and the order of keys. Paths and conditions follow RFC 9535: the project's own cases, and a runner for the public compliance suite.
+//! Documents and the order of keys. Paths and conditions follow RFC 9535, except for the cases in
+//! `meanings`: the project's own cases, and a runner for the public compliance suite.
 
 mod alerts;
 mod conditions;
 mod document;
 mod key;
 mod live;
+mod meanings;
 mod paths;
 mod queries;
 mod suite;

@@ -86,7 +86,7 @@ fn any_payloads_and_levels_fold_into_valid_json() {
 #[test]
 fn conditions_see_the_whole_object() {
     for (condition, roots, mismatched) in [
-        ("$.state.battery < :limit", "abe", 1),
+        ("$.state.battery < :limit", "abde", 0),
         ("$.state.battery != null && $.meta.city == 'x'", "ace", 0),
         ("$.meta.city == :text", "", 0),
         ("$.meta.id == :id", "a", 0),
@@ -262,10 +262,10 @@ fn selected_paths_keep_their_shape_and_digits() {
 fn groups_count_objects_and_add_up_numbers() {
     let [by, total] = ["$.meta.city", "$.state.battery"].map(|path| Field::parse(path).ok());
     let page = evaluate(query("", Goal::Groups { by, total }), FLEET).unwrap();
-    assert_eq!((page.count, page.mismatched), (Some(5), 1));
+    assert_eq!((page.count, page.mismatched), (Some(5), 0));
     assert_eq!(
         serde_json::to_string(&page.groups).unwrap(),
-        r#"[{"key":null,"count":1},{"key":"x","count":3,"sum":30,"min":15,"max":15},{"key":"y","count":1,"sum":5,"min":5,"max":5}]"#
+        r#"[{"key":null,"count":1,"sum":7,"min":7,"max":7},{"key":"x","count":3,"sum":30,"min":15,"max":15},{"key":"y","count":1,"sum":5,"min":5,"max":5}]"#
     );
 }
 

@@ -14,7 +14,7 @@ pub(super) fn fleet() -> (Node, String) {
         ("berlin/v1", json!(15), false, 1),
         ("berlin/v2", json!(80), true, 2),
         ("berlin/v3", json!(5), false, 1),
-        ("berlin/v4", json!("7"), false, 1),
+        ("berlin/v4", json!("low"), false, 1),
         ("paris/v5", json!(1), false, 2),
     ] {
         for (name, value) in [
