@@ -28,6 +28,8 @@ pub struct Rule {
 pub struct Judgement {
     /// The verdict.
     pub verdict: Verdict,
+    /// Whether a query would count the object as mismatched.
+    pub is_mismatched: bool,
     /// The clock alone changes nothing before this time, microseconds; `None`: never.
     pub review_at_us: Option<u64>,
 }
@@ -116,11 +118,12 @@ impl Rule {
                 _ => Verdict::Ends,
             };
             Judgement {
-                verdict: if findings.mismatch.get().is_some() {
-                    Verdict::Doubt
-                } else {
-                    verdict
+                // Whatever a query with the same condition finds is raised.
+                verdict: match verdict != Verdict::Holds && findings.has_unreadable() {
+                    true => Verdict::Doubt,
+                    false => verdict,
                 },
+                is_mismatched: findings.mismatch.get().is_some(),
                 review_at_us: findings.review_at_us.get(),
             }
         })
@@ -129,7 +132,7 @@ impl Rule {
     /// The paths that it reads and `object` lacks, or `only_ages` among them. Each consists of the names before its first index.
     pub fn missing_paths(&self, object: &Folded, only_ages: bool) -> Vec<Vec<&str>> {
         let is_missing = |input: &&Input| {
-            (input.reading == Reading::Time || !only_ages)
+            (input.reading == Reading::Time || !only_ages && input.reading != Reading::HoldsDate)
                 && object.with_source(|source| source.get(input, 0).is_absent())
         };
         self.inputs.iter().filter(is_missing).filter_map(Input::names).collect()

@@ -116,11 +116,29 @@ fn a_new_condition_starts_a_duration_again_and_an_outage_leaves_time_to_report()
 fn until_matters_only_while_the_alert_is_raised() {
     let rule = rule("$.state.c > 8", Some("$.state.c < 6"), &[]).unwrap();
     let verdicts = |is_raised| {
-        [r#"{"c":9}"#, r#"{"c":7}"#, r#"{"c":5}"#, "{}", r#"{"c":"9"}"#]
+        [r#"{"c":9}"#, r#"{"c":7}"#, r#"{"c":5}"#, "{}", r#"{"c":"nan"}"#]
             .map(|state| judge(&rule, (state, 0), is_raised, 1).0)
     };
     assert_eq!(verdicts(true), [Holds, Lingers, Ends, Lingers, Doubt]);
     assert_eq!(verdicts(false), [Holds, Ends, Ends, Ends, Doubt]);
+}
+
+#[test]
+fn what_a_query_finds_is_raised() {
+    let fire = rule("$.state.c > 60 || $.state.smoke == true", None, &[]).unwrap();
+    let verdicts = [
+        r#"{"c":"nan","smoke":true}"#,
+        r#"{"c":"nan","smoke":false}"#,
+        r#"{"c":nan,"smoke":false}"#,
+        r#"{"c":"61"}"#,
+    ];
+    assert_eq!(
+        verdicts.map(|state| judge(&fire, (state, 0), false, 1).0),
+        [Holds, Doubt, Doubt, Holds]
+    );
+    // The advice about a date keeps no alert.
+    let silent = rule("age($.state) > 900", None, &[]).unwrap();
+    assert_eq!(judge(&silent, ("2027-01-15T08:00Z", 1), true, 5_000).0, Ends);
 }
 
 #[test]

@@ -107,8 +107,12 @@ impl Judge {
         let state = row.as_ref().map(|row| row.state);
         let continued = state
             .filter(|state| state.is_raised || state.since_us >= self.begun_us || !planted(Bug::RestartedDuration));
-        let Judgement { verdict, review_at_us } = self.judgement(turn, root, object, state)?;
-        if verdict == Verdict::Doubt {
+        let Judgement {
+            verdict,
+            is_mismatched,
+            review_at_us,
+        } = self.judgement(turn, root, object, state)?;
+        if is_mismatched || verdict == Verdict::Doubt {
             self.doubts.insert(xxh3_64(root.as_bytes()));
         } else if !self.doubts.is_empty() {
             self.doubts.remove(&xxh3_64(root.as_bytes()));
@@ -156,6 +160,7 @@ impl Judge {
         let Some(object) = object else {
             return Ok(Judgement {
                 verdict: Verdict::Ends,
+                is_mismatched: false,
                 review_at_us: None,
             });
         };
