@@ -72,8 +72,12 @@ impl Summary {
 }
 
 fn number(json: &[u8]) -> Option<f64> {
-    json.first().filter(|first| first.is_ascii_digit() || **first == b'-')?;
-    std::str::from_utf8(json).ok()?.parse().ok()
+    let bare = match json {
+        [b'"', text @ .., b'"'] => text,
+        other => other,
+    };
+    bare.first().filter(|first| first.is_ascii_digit() || **first == b'-')?;
+    banyan_document::number_in(str::from_utf8(bare).ok()?)
 }
 
 impl Totals {

@@ -30,7 +30,7 @@ impl Steps {
             return;
         };
         for value in path.select(&document) {
-            let Value::Number(number) = *value else { continue };
+            let Some(number) = value.as_number() else { continue };
             if !self.is_open(topic, at) {
                 self.latest = None;
                 self.steps.push(PastStep {
