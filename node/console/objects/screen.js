@@ -41,7 +41,7 @@ const HELP = [
 ].join(' ')
 const EXAMPLES = {
   'Both of two tests': '$.state.battery < 20 && $.state.locked == true',
-  'Not yet applied': '$.desired != $.reported',
+  'Not yet applied': '!includes($.reported, $.desired)',
   'Silent for an hour': 'age($.state) > 3600',
   'Has a tag': "$.meta.tags[?@ == 'beta']",
   'One of these': "$.meta.model in ['cargo', 'city']",
@@ -105,7 +105,7 @@ class TableScreen {
     [
       field('Objects', 'filter', '', { class: 'mono', placeholder: 'fleet/+/+', required: true }),
       field('Search text', 'search', '', { placeholder: 'Part of a name or value' }),
-      field('Condition', 'where', '', { class: 'mono', placeholder: '$.desired != $.reported' }),
+      field('Condition', 'where', '', { class: 'mono', placeholder: '!includes($.reported, $.desired)' }),
       field('Rows', 'limit', LIMIT_DEFAULT, { options: LIMITS }),
     ],
     [submit('Show'), button('Examples', showExamples)],
