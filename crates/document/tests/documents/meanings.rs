@@ -305,7 +305,7 @@ fn includes_compares_only_the_fields_of_its_second_argument() {
         assert_verdicts(topics, &[("includes($.reported, $.desired)", expected, false)]);
     }
     let verdict = |topics: Topics<'_>, expected, is_doubt| {
-        assert_verdicts(topics, &[("includes($.reported, $.desired)", expected, is_doubt)])
+        assert_verdicts(topics, &[("includes($.reported, $.desired)", expected, is_doubt)]);
     };
     verdict(&[("a/reported", reported)], true, false);
     verdict(&[("a/desired", r#"{"interval":5}"#)], false, false);

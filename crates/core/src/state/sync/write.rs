@@ -225,7 +225,7 @@ fn publish_winner(
 /// The revisions of one timestamp have consecutive times, so the first of them has the timestamp itself.
 fn tied_timestamp_us(tree: &RevTree, value: &Content, old: Option<&TopicRecord>, last_us: Option<u64>) -> Option<u64> {
     let tie = Some(tie_of(&value.metadata)).filter(|tie| *tie > 0)?;
-    let mut times = tree.path(&tree.winner()?.rev).map_while(Rev::value_time_us);
+    let mut times = tree.path(tree.winner()?.rev).map_while(Rev::value_time_us);
     let own_us = times.next()?;
     let earlier = times.take(tie as usize).zip((0..own_us).rev());
     let first = earlier

@@ -4,7 +4,7 @@ use banyan_api::past::PastStep;
 use banyan_core::control::tie_of;
 use banyan_core::keyspace::TopicRecord;
 use banyan_core::topic::TopicName;
-use banyan_document::{Document, Path, Value};
+use banyan_document::{Document, Path};
 use banyan_index::fields;
 
 /// The steps of a page. The values of one step are added one after the other.
