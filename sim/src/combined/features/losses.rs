@@ -198,6 +198,8 @@ async fn replace_documents(world: &World) {
         if let Some((201, _)) = operator.request("PUT", &format!("/couch/{path}"), &document).await
             && let Some((200, _)) = operator.request("PUT", &format!("/v1/topics/{topic}"), &value).await
             && let Some(read) = operator.get(&format!("/couch/{path}")).await
+            // A node that refuses writes for lack of room cannot revise the document.
+            && !(read["n"].is_null() && world.has(&full_disks::KIND))
         {
             let found = json!([read["n"], read["_attachments"]["photo"]["length"]]);
             world.compare((ID, ATTACHMENTS), &topic, &found, &json!([number, 3]));
