@@ -3,7 +3,7 @@
 use std::io::BufRead;
 
 use banyan_backup::{BackupError, BackupReader};
-use banyan_core::control::{as_read, with_marks};
+use banyan_core::control::as_read;
 use banyan_core::keyspace::KeyKind;
 use banyan_core::keyspace::record::TopicRecord;
 use banyan_core::keyspace::topic::topic_of_key;
@@ -39,7 +39,7 @@ fn value_of(key: &Bytes, row: Bytes) -> Result<Value, String> {
     Ok(Value {
         topic: topic_of_key(key).ok_or("the topic is invalid")?,
         payload: record.payload_bytes().to_vec(),
-        metadata: as_read(with_marks(&record).detach()),
+        metadata: as_read(record.marked_metadata().detach()),
         timestamp_us: Some(record.timestamp_us()),
         expires_at_us: record.expires_at_us(),
         never_expires: record.expires_at_us().is_none(),

@@ -1,21 +1,10 @@
 //! The marks of a record as user properties, with which an export, a revert or a patch writes them back.
 
 use super::tie::{TIE, tie_of};
-use crate::keyspace::TopicRecord;
 use crate::metadata::Metadata;
 
-/// The user property of a value that [no ordinary subscription gets](TopicRecord::is_withheld). Apply turns it into the mark.
+/// The user property of a value that [no ordinary subscription gets](crate::keyspace::TopicRecord::is_withheld). Apply turns it into the mark.
 pub const WITHHELD: (&str, &str) = ("banyan-replay", "off");
-
-/// The metadata of `record`, with [`WITHHELD`] if that applies and has room.
-#[must_use]
-pub fn with_marks(record: &TopicRecord) -> Metadata {
-    let metadata = record.metadata();
-    let marked = record
-        .is_withheld()
-        .then(|| metadata.with_user_properties(&[WITHHELD]).ok());
-    marked.flatten().unwrap_or(metadata)
-}
 
 /// `metadata` of a value that was read earlier. It names its tie number even if that is 0, so that it wins against no later change.
 #[must_use]

@@ -12,7 +12,7 @@ mod sequence;
 mod tie;
 mod write;
 
-pub use self::marks::{WITHHELD, as_read, with_marks};
+pub use self::marks::{WITHHELD, as_read};
 pub(crate) use self::marks::{drop_first_tie, has_marks, take_withheld};
 pub use self::sequence::{SEQUENCE, refuse_sequence, sequence_of};
 pub use self::tie::{TIE, VIA, is_carried, tie_of, with_tie};

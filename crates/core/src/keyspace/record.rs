@@ -19,6 +19,7 @@
 use bytes::{BufMut, Bytes};
 
 use super::buffer::shared_buffer;
+use crate::control;
 use crate::limits::{METADATA_BYTES_MAX, PACKET_BYTES_LIMIT};
 use crate::metadata::Metadata;
 use crate::position::MessagePosition;
@@ -222,6 +223,14 @@ impl TopicRecord {
     #[must_use]
     pub fn is_withheld(&self) -> bool {
         self.0[FLAGS_AT] & WITHHELD != 0
+    }
+
+    /// Its metadata, with [`control::WITHHELD`] if that applies and has room.
+    #[must_use]
+    pub fn marked_metadata(&self) -> Metadata {
+        let metadata = self.metadata();
+        let marked = (self.is_withheld()).then(|| metadata.with_user_properties(&[control::WITHHELD]).ok());
+        marked.flatten().unwrap_or(metadata)
     }
 
     /// Its mark.

@@ -6,7 +6,6 @@ use super::Visibility;
 use super::Writer;
 use super::put::MissingExpiry;
 use crate::command::{Condition, Delete, Expectation, ListStep, Operation, Patch, Put, Step, Test, Transaction};
-use crate::control::with_marks;
 use crate::json::Json;
 use crate::keyspace::{TopicRecord, topic_key};
 use crate::limits::{
@@ -78,7 +77,7 @@ impl ReadyStep {
 impl Patch {
     fn apply_to(self, record: Option<&TopicRecord>) -> Result<ReadyStep, PatchError> {
         let (former, metadata) = match record {
-            Some(record) => (record.payload_bytes(), with_marks(record)),
+            Some(record) => (record.payload_bytes(), record.marked_metadata()),
             None if self.creates => (&b"{}"[..], Metadata::of_json()),
             None => return Err(PatchError::NotFound),
         };

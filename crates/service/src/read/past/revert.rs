@@ -190,7 +190,7 @@ impl Comparison {
             |name: &str| self.names.meaning(name) == Some(Control::Timestamp) || !control::is_delivered(name);
         EarlierValue {
             payload: record.payload(),
-            metadata: control::with_marks(record).without_user_properties(is_of_write),
+            metadata: record.marked_metadata().without_user_properties(is_of_write),
             qos: record.qos(),
             expires_at_us: record.expires_at_us(),
         }
