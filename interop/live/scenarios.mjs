@@ -161,13 +161,15 @@ const scenarios = readdirSync(folder)
   .filter(([title]) => title.includes(process.env.ONLY ?? ''))
 assert(scenarios.length, 'no title contains ONLY')
 
+/** They are printed last, where the end of a long log still has them. */
+const failures = []
+
 async function playAll(kind) {
   const client = await startClient(kind, nodes)
   await Promise.all([nodes, others].map(([node]) => setRules(node, kind, ['allow read,write #'], true)))
   for (const [index, [title, ...lines]] of scenarios.entries()) {
     await step(`${kind}: ${title}`, () => play(client, lines, `${kind}-${index}`)).catch(({ message, cause }) => {
-      console.error(`${message}\n  ${cause.message}`)
-      process.exitCode = 1
+      failures.push(`${message}\n  ${cause.message}`)
     })
     // A scenario may leave queued writes behind.
     await client.attempt('close')
@@ -176,4 +178,5 @@ async function playAll(kind) {
 }
 
 await Promise.all(KINDS.map(playAll))
-process.exit()
+for (const failure of failures) console.error(failure)
+process.exit(failures.length ? 1 : 0)
