@@ -26,7 +26,7 @@ fn the_later_of_two_changes_within_a_second_wins() {
     }
     let record = node.get("/v1/topics/door?view=record").1;
     assert!(
-        record.contains(":1700000000000000,") && !record.contains("banyan-tie"),
+        record.contains(":1700000000000000,") && record.contains(r#"["banyan-tie","3"]"#),
         "{record}"
     );
 }

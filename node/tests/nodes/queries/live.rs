@@ -140,13 +140,13 @@ fn a_stock_client_follows_queries_over_mqtt() {
     assert_eq!(groups(&mut client)[0]["max"], 15);
 
     // The same name replaces the query.
-    let text = json!({ "filter": "fleet/+/+", "where": "$.state.battery == :text", "params": { "text": "7" }, "select": ["$.state.battery", "$.secret"] });
+    let text = json!({ "filter": "fleet/+/+", "where": "$.state.battery == :text", "params": { "text": "low" }, "select": ["$.state.battery", "$.secret"] });
     client.subscribed(&query("$query/q", &text));
     let update: Value = payload_of(&client.next()).parse().unwrap();
     assert_eq!(update["reset"], true);
     assert_eq!(
         update["items"],
-        json!([{ "topic": "fleet/berlin/v4", "index": 0, "json": { "state": { "battery": "7" } } }])
+        json!([{ "topic": "fleet/berlin/v4", "index": 0, "json": { "state": { "battery": "low" } } }])
     );
     client.unsubscribe(&["$query/q"]);
     until("the end of the queries", ANSWER_TIMEOUT, || {

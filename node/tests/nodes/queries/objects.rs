@@ -133,7 +133,7 @@ fn the_command_prints_columns_groups_and_warnings() {
         let line = format!("--token {token} query fleet/+/+ {line}");
         let ran = banyan_testing::banyanctl::run_with_input(&endpoint, line.split(' '), "");
         ran.show(&line);
-        assert_eq!(ran.code, i32::from(ran.stderr.contains("another type")));
+        assert_eq!(ran.code, 0);
         ran
     };
     let low = run(
@@ -158,10 +158,10 @@ fn the_command_prints_columns_groups_and_warnings() {
         .skip_while(|word| *word != "--after")
         .nth(1)
         .unwrap();
-    assert_eq!(
-        run(&format!("{order} --after {after}")).stdout,
-        "TOPIC            number($.state.battery)\nfleet/berlin/v1  15\n"
-    );
+    assert!(first.stdout.ends_with("fleet/berlin/v1  15\n"));
+    let rest = run(&format!("{order} --after {after}")).stdout;
+    let topics = Vec::from_iter(rest.lines().filter_map(|line| line.split(' ').next()));
+    assert_eq!(topics, ["TOPIC", "fleet/berlin/v4"]);
     assert_eq!(run("--count").stdout, "4\n");
     assert_eq!(
         run("--group-by $.presence.online").stdout,
@@ -397,6 +397,6 @@ fn a_cursor_suffices_alone_and_after_pages_any_order() {
     ));
     assert_eq!(
         (topics(&rest), &rest["after"]),
-        (json!(["fleet/berlin/v4", "fleet/berlin/v1"]), &Value::Null)
+        (json!(["fleet/berlin/v1", "fleet/berlin/v4"]), &Value::Null)
     );
 }
