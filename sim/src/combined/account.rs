@@ -74,6 +74,7 @@ struct Fates {
     expires: bool,
     /// Whether the receiver has failed on one, and may have taken later ones meanwhile.
     has_failed: bool,
+    has_arrived: bool,
     receipt_count: u64,
     letter_count: u64,
 }
@@ -151,13 +152,21 @@ impl Account {
         }
     }
 
+    /// The receiver has a message. If it leaves that unanswered and takes later ones, the next connection rightly repeats it after those.
+    pub(super) fn on_arrived(&self, key: &Key) {
+        let book = &mut *self.book.borrow_mut();
+        if !std::mem::replace(&mut book.messages.entry(key.clone()).or_default().has_arrived, true) {
+            book.arrivals.push(key.clone());
+        }
+    }
+
     /// The receiver is about to acknowledge a message.
     pub(super) fn on_received(&self, world: &World, key: Key) {
+        self.on_arrived(&key);
         let book = &mut *self.book.borrow_mut();
-        let fates = book.messages.entry(key.clone()).or_default();
+        let fates = book.messages.entry(key).or_default();
         fates.receipt_count += 1;
         if fates.receipt_count == 1 {
-            book.arrivals.push(key);
             world.count(RECEIVED, 1);
         }
     }

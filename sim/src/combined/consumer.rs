@@ -110,6 +110,7 @@ impl Receiver<'_> {
                 match (self.react)(&key) {
                     Reaction::Acknowledge => self.account.on_received(world, key),
                     Reaction::Ignore => {
+                        self.account.on_arrived(&key);
                         owes_answers = true;
                         continue;
                     }
