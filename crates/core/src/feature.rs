@@ -65,6 +65,12 @@ pub const KEEPS_PRESENCE: FeatureLevel = FeatureLevel(8);
 /// A keep rule may withhold its values from the retained messages of ordinary subscriptions.
 pub const WITHHOLDS_KEPT_VALUES: FeatureLevel = FeatureLevel(8);
 
+/// The state of an alert names the values that have raised it.
+pub const RECORDS_CAUSES: FeatureLevel = FeatureLevel(8);
+
+/// The state has the start of each outage, also of one for lack of disk space, and tells outages from jumps of the clock.
+pub const RECORDS_LAPSES: FeatureLevel = FeatureLevel(8);
+
 /// The level that a request needs, and the part of it that needs the level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Need {

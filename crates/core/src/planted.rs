@@ -116,6 +116,14 @@ pub enum Bug {
     KeepDespiteDeny,
     /// Alerts count an outage of the cluster as the silence of devices.
     OutageAsSilence,
+    /// An expired value clears the alert that it has raised.
+    ExpiryAsEvidence,
+    /// The duration of an alert goes on after a short state that ends its condition.
+    UnseenInterruption,
+    /// Alerts that follow a table do not judge a changed row.
+    UnjudgedRow,
+    /// A record replaces a cell that also comes from other topics.
+    PatchedSharedCell,
     /// A node that takes over an alert starts the durations of its pending objects again.
     RestartedDuration,
     /// An alert does not notice that a client has written its topic.

@@ -55,6 +55,7 @@ fn kinds_in_use(definitions: &Definitions) -> [(&'static str, bool); 13] {
         sinks,
         sources,
         alerts,
+        lapses: _,
         histories,
         presence,
     } = definitions;

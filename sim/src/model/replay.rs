@@ -176,6 +176,8 @@ impl Replay {
                 | Item::IndexNames
                 | Item::CountQuotas
                 | Item::Resume { .. }
+                | Item::Refuse
+                | Item::Jump { .. }
                 | Item::SweepPresence => {}
                 Item::ResetTime => unreachable!("no simulated operator resets the time"),
             }

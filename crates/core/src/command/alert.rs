@@ -4,18 +4,22 @@
 //! ChangeAlert  filter of the roots | topic below the root | job
 //! Transitions  name | revision u64 | node_id u64 | ages from u64 | count u16 | transition*
 //! transition   root | state? | payload?
-//! state        since u64 | flags u8, as stored
+//! state        since u64 | flags u8 | causes, as stored
 //! ```
 
 use bytes::Bytes;
 
 use super::ChangeJob;
 use super::body::{Body, PART_BYTES};
+use crate::feature::{FeatureLevel, RECORDS_CAUSES};
 use crate::topic::TopicFilter;
 use crate::wire::{DecodeError, FieldReader, put_count, put_field, put_numbers, put_option};
 
 const IS_RAISED: u8 = 1;
-const HAS_EXPIRED: u8 = 2;
+const IS_UNKNOWN: u8 = 2;
+const HAS_CAUSES: u8 = 4;
+/// Further causes of one state are not recorded.
+const CAUSES_MAX: usize = 16;
 
 /// The objects of an alert, and the topic at which it is raised for each.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,14 +31,23 @@ pub struct AlertPlace {
 }
 
 /// The state of an object for which an alert is pending or raised.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct AlertState {
     /// When the condition began to hold, microseconds of log time.
     pub since_us: u64,
     /// `false`: it is pending.
     pub is_raised: bool,
-    /// Whether a value has expired whose age the condition reads. The tombstone shows that only for a while.
-    pub has_expired: bool,
+    /// Whether the object keeps this state only because it cannot be judged.
+    pub is_unknown: bool,
+    /// `None` below [`RECORDS_CAUSES`].
+    pub causes: Option<Causes>,
+}
+
+/// The paths whose values have made the condition of an alert true, by their hashes. So they keep their meaning in a new condition.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Causes {
+    hashes: [u32; CAUSES_MAX],
+    count: u8,
 }
 
 /// A change of one alert.
@@ -110,16 +123,48 @@ impl AlertPlace {
 impl AlertState {
     pub(crate) fn encode(self, out: &mut Vec<u8>) {
         put_numbers(out, &[self.since_us]);
-        out.push(u8::from(self.is_raised) * IS_RAISED + u8::from(self.has_expired) * HAS_EXPIRED);
+        let flags = [
+            (self.is_raised, IS_RAISED),
+            (self.is_unknown, IS_UNKNOWN),
+            (self.causes.is_some(), HAS_CAUSES),
+        ];
+        out.push(flags.map(|(is_set, flag)| u8::from(is_set) * flag).iter().sum());
+        if let Some(causes) = self.causes {
+            out.push(causes.count);
+            out.extend(causes.hashes().iter().flat_map(|hash| hash.to_be_bytes()));
+        }
     }
 
     pub(crate) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
-        let (since_us, flags) = (reader.u64()?, reader.flags(IS_RAISED | HAS_EXPIRED)?);
+        let (since_us, flags) = (reader.u64()?, reader.flags(IS_RAISED | IS_UNKNOWN | HAS_CAUSES)?);
         Ok(Self {
             since_us,
             is_raised: flags & IS_RAISED != 0,
-            has_expired: flags & HAS_EXPIRED != 0,
+            is_unknown: flags & IS_UNKNOWN != 0,
+            causes: match flags & HAS_CAUSES {
+                0 => None,
+                _ => Some((0..reader.u8()?).map(|_| reader.u32()).collect::<Result<_, _>>()?),
+            },
         })
+    }
+}
+
+impl Causes {
+    /// The hashes of the paths.
+    #[must_use]
+    pub fn hashes(&self) -> &[u32] {
+        &self.hashes[..self.count.into()]
+    }
+}
+
+impl FromIterator<u32> for Causes {
+    fn from_iter<I: IntoIterator<Item = u32>>(hashes: I) -> Self {
+        let mut causes = Self::default();
+        for (slot, hash) in causes.hashes.iter_mut().zip(hashes) {
+            *slot = hash;
+            causes.count += 1;
+        }
+        causes
     }
 }
 
@@ -186,5 +231,17 @@ impl Body for Transitions {
 
     fn subject(&self) -> String {
         self.name.clone()
+    }
+
+    fn optional_level(&self) -> Option<FeatureLevel> {
+        let mut states = self.objects.iter().filter_map(|object| object.state);
+        states.any(|state| state.causes.is_some()).then_some(RECORDS_CAUSES)
+    }
+
+    fn lower_to(&mut self, level: FeatureLevel) {
+        let states = self.objects.iter_mut().filter_map(|object| object.state.as_mut());
+        states
+            .filter(|_| level < RECORDS_CAUSES)
+            .for_each(|state| state.causes = None);
     }
 }

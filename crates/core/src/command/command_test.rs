@@ -343,7 +343,8 @@ fn operations() -> Vec<Operation> {
                 state: Some(crate::command::AlertState {
                     since_us: 4,
                     is_raised: true,
-                    has_expired: false,
+                    is_unknown: true,
+                    causes: Some([5, 6].into_iter().collect()),
                 }),
                 payload: Some(put().payload),
             }],

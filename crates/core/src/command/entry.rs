@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::{Batch, MemberChange};
-use crate::feature::FeatureLevel;
+use crate::feature::{FeatureLevel, RECORDS_LAPSES};
 use crate::wire::{DecodeError, FieldReader, put_block};
 
 const VERSION: u8 = 1;
@@ -27,6 +27,8 @@ const COUNT_QUOTAS: u8 = 15;
 const RAISE_LEVEL: u8 = 16;
 const MEMBER_CHANGE: u8 = 17;
 const RESUME: u8 = 18;
+const REFUSE: u8 = 19;
+const JUMP: u8 = 20;
 
 /// One part of an entry. Parts are applied in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -106,6 +108,13 @@ pub enum Item {
         /// The leader had contact with a quorum until this log time, although nothing was written.
         contact_until_us: u64,
     },
+    /// Writes are refused for lack of disk space, until the next [`Resume`](Self::Resume).
+    Refuse,
+    /// Log time has jumped to the time of this entry, while the leader was running.
+    Jump {
+        /// The time that this entry would have had.
+        from_us: u64,
+    },
 }
 
 impl Item {
@@ -115,6 +124,7 @@ impl Item {
     pub const fn feature_level(&self) -> FeatureLevel {
         match self {
             Self::RaiseLevel(_) => FeatureLevel::FIRST,
+            Self::Refuse | Self::Jump { .. } => RECORDS_LAPSES,
             _ => FeatureLevel::FLOOR,
         }
     }
@@ -184,6 +194,8 @@ impl EntryBuilder {
                 self.push_body(RAISE_LEVEL, |out| out.extend_from_slice(&level.number().to_be_bytes()));
             }
             Item::MemberChange(change) => self.push_body(MEMBER_CHANGE, |out| change.encode(out)),
+            Item::Refuse => self.push_body(REFUSE, |_| {}),
+            Item::Jump { from_us } => self.push_body(JUMP, |out| out.extend_from_slice(&from_us.to_be_bytes())),
             Item::Resume { contact_until_us } => {
                 self.push_body(RESUME, |out| out.extend_from_slice(&contact_until_us.to_be_bytes()));
             }
@@ -320,6 +332,8 @@ impl Items<'_> {
             RESUME => Item::Resume {
                 contact_until_us: body.u64()?,
             },
+            REFUSE => Item::Refuse,
+            JUMP => Item::Jump { from_us: body.u64()? },
             RESET_TIME => Item::ResetTime,
             DROP_RECEIPTS => Item::DropReceipts { limit: body.u32()? },
             RAISE_LEVEL => {

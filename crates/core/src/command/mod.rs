@@ -125,7 +125,7 @@ mod unstored;
 mod will;
 mod write;
 
-pub use alert::{AlertPlace, AlertState, ChangeAlert, Transition, Transitions};
+pub use alert::{AlertPlace, AlertState, Causes, ChangeAlert, Transition, Transitions};
 pub use batch::{Batch, BatchBuilder, BatchId, Commands};
 pub use cancel::CancelPending;
 pub use catalog::{ChangeView, ViewChange};

@@ -37,6 +37,8 @@ fn names_of(item: Item) -> Vec<&'static str> {
         Item::IndexNames => "indexing of names",
         Item::CountQuotas => "counting for quotas",
         Item::Resume { .. } => "end of an outage",
+        Item::Refuse => "start of an outage",
+        Item::Jump { .. } => "jump of the clock",
         Item::DropReceipts { .. } => "removal of receipts",
         Item::ResetTime | Item::RaiseLevel(_) | Item::MemberChange(_) => "change of the cluster",
     }]

@@ -14,6 +14,7 @@ use super::{
 use crate::command::{Batch, BatchId, Command, Entry, Item, Operation, Sender};
 use crate::feature::{FeatureLevel, UnknownLevel};
 use crate::keyspace::FormatError;
+use crate::keyspace::job::lapse::LapseKind;
 use crate::limits::SESSION_CHUNK_MAX;
 use crate::planted::{Bug, planted};
 use crate::position::MessagePosition;
@@ -134,10 +135,12 @@ impl State {
                 Item::IndexNames => self.topics.index_names(&mut self.rows)?,
                 Item::CountQuotas => self.subtrees.count_quotas(&mut self.rows)?,
                 Item::Resume { contact_until_us } => {
-                    (self.jobs).resume_alerts(&mut self.rows, contact_until_us.max(before.log_time_us));
+                    (self.jobs).resume(&mut self.rows, contact_until_us.max(before.log_time_us));
                 }
+                Item::Refuse => self.jobs.begin_refusal(&mut self.rows),
+                Item::Jump { from_us } => self.jobs.end_lapse(&mut self.rows, LapseKind::Jump, from_us),
                 Item::ResetTime => {
-                    self.reset_time(entry.time_us());
+                    self.reset_time(entry.time_us(), before.log_time_us);
                     before.log_time_us = entry.time_us();
                 }
                 Item::RaiseLevel(level) => {

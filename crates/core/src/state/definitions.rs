@@ -11,6 +11,7 @@ use super::{
 use crate::command::{Defaults, Presence};
 use crate::keep::KeepRules;
 use crate::keyspace::catalog::Catalog;
+use crate::keyspace::job::lapse::Lapses;
 use crate::keyspace::presence::PresenceRow;
 use crate::keyspace::quota::QuotaRow;
 use crate::security::Directory;
@@ -40,6 +41,8 @@ pub struct Definitions {
     pub sources: Sources,
     /// The alerts, with their nodes and counts.
     pub alerts: Alerts,
+    /// The times that alerts do not count as the silence of devices.
+    pub lapses: Lapses,
     /// The histories, with their sizes and horizons.
     pub histories: Histories,
     /// The setting of presence, and the progress of its last change.
@@ -47,6 +50,12 @@ pub struct Definitions {
 }
 
 impl State {
+    /// See [`Definitions::lapses`].
+    #[must_use]
+    pub const fn lapses(&self) -> &Lapses {
+        self.jobs.lapses()
+    }
+
     /// The current definitions.
     #[must_use]
     pub fn definitions(&self) -> Definitions {
@@ -62,6 +71,7 @@ impl State {
             sinks: self.consumers.sinks().clone(),
             sources: self.jobs.sources().clone(),
             alerts: self.jobs.alerts().clone(),
+            lapses: self.jobs.lapses().clone(),
             histories: self.histories.published().clone(),
             presence: Arc::clone(self.consumers.presence()),
         }

@@ -7,7 +7,7 @@
 //! | age of a tombstone or receipt | is its distance from log time, so it does not hold up later ones |
 //! | commit time of a change in a history | is at most the time of the reset |
 //! | pace of a document | starts again |
-//! | end of the last outage, for alerts | is at most the time of the reset |
+//! | outages and jumps, for alerts | are set back too; alerts also correct the timestamps of earlier values |
 
 use super::State;
 use super::rows::Rows;
@@ -29,10 +29,11 @@ impl Rows {
 }
 
 impl State {
-    pub(super) fn reset_time(&mut self, time_us: u64) {
+    /// `from_us` is the time of the entry before.
+    pub(super) fn reset_time(&mut self, time_us: u64, from_us: u64) {
         self.rows.set_log_time_us(time_us);
         self.histories.reset_time(self.rows.revision(), time_us);
-        self.jobs.move_outage(&mut self.rows, |end_us| end_us.min(time_us));
+        self.jobs.follow_reset(&mut self.rows, from_us);
         self.receipts.reset_time_of_receipts(&mut self.rows);
     }
 }

@@ -79,7 +79,7 @@ fn rows_of(snapshot: &StateSnapshot) -> Result<WriteBatch, OpenError> {
     let Definitions {
         presence, databases,
         // Their rows are copied as they are stored, below.
-        defaults: _, catalog: _, quotas: _, keeps: _, jobs: _, sinks: _, sources: _, alerts: _, histories: _,
+        defaults: _, catalog: _, quotas: _, keeps: _, jobs: _, sinks: _, sources: _, alerts: _, lapses: _, histories: _,
         // A trial shares the accounts, and has no members.
         directory: _, members: _,
     } = snapshot.definitions();

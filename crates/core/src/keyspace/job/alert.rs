@@ -3,9 +3,9 @@
 //! ```text
 //! input   filter of the roots | topic below the root | pending, raised, ages from, pending from: u64 each | is deleted u8
 //! object  key: name of the alert | 0xFF | levels of the root u16 | stored root
-//!         value: since u64 | flags u8 | topic below the root
-//! flags   1: raised; 2: a value whose age the condition reads has expired
-//! outage  end u64
+//!         value: since u64 | flags u8 | causes | topic below the root
+//! flags   1: raised; 2: unknown; 4: it has causes, from feature level 8
+//! causes  count u8 | the hash of each path u32
 //! ```
 
 use bytes::Bytes;
@@ -29,7 +29,7 @@ pub struct AlertInput {
     pub pending: u64,
     /// The number of objects for which it is raised.
     pub raised: u64,
-    /// The end of the last outage of the cluster, microseconds of log time; 0 if there was none.
+    /// The end of the last [lapse](super::lapse), microseconds of log time; 0 if there was none.
     pub ages_from_us: u64,
     /// When its condition was last replaced, microseconds of log time. An object that was pending before starts its duration again.
     pub pending_from_us: u64,
@@ -44,13 +44,6 @@ pub struct AlertObject {
     pub state: AlertState,
     /// [`AlertPlace::below`] when the row was written.
     pub below: String,
-}
-
-/// The last outage of the cluster, for the alerts that are defined after it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Outage {
-    /// Its end, microseconds of log time.
-    pub end_us: u64,
 }
 
 impl AlertInput {
@@ -108,16 +101,6 @@ impl Row for AlertInput {
             pending_from_us: reader.u64()?,
             is_deleted: reader.flag()?,
         })
-    }
-}
-
-impl Row for Outage {
-    fn encode(&self, out: &mut Vec<u8>) {
-        put_numbers(out, &[self.end_us]);
-    }
-
-    fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
-        reader.u64().map(|end_us| Self { end_us })
     }
 }
 

@@ -14,6 +14,7 @@
 
 pub mod alert;
 pub mod fingerprints;
+pub mod lapse;
 pub mod marks;
 mod sink;
 mod source;

@@ -16,7 +16,7 @@
 //! | 12 Job, 13 Sink, 14 Source, 16 Alert | name | see [`job`](super::job) | it exists |
 //! | 15 Fingerprints | name of a source, 0xFF, bucket (u16) | see [`fingerprints`](super::job::fingerprints) | the bucket has an entry |
 //! | 17 AlertObject | name of an alert, 0xFF, levels (u16), root | see [`alert`](super::job::alert) | the alert is pending or raised for the object |
-//! | 18 Outage | nothing | [`Outage`](super::job::alert::Outage) | the cluster has had one at level 7 |
+//! | 18 Outage | nothing | [`Lapses`](super::job::lapse::Lapses) | the cluster has had one, from level 7 |
 //! | 19 Cancellations | nothing | see `keyspace/cancellation.rs` | a tenant was removed at level 8 |
 //!
 //! Values with a type begin with the version 1 (u8). UTF-8 never contains 0xFD to 0xFF.

@@ -8,15 +8,13 @@ use super::{JobState, Jobs, changed_job};
 use crate::command::{AlertState, ChangeAlert, Condition, Delete, JobChange, Put, Transition, Transitions};
 use crate::keyspace::DefinitionKind;
 use crate::keyspace::job::alert::{
-    AlertInput, AlertJob, AlertObject, Outage, alert_object_key, alert_objects_key, alert_topic, root_of_alert_key,
+    AlertInput, AlertJob, AlertObject, alert_object_key, alert_objects_key, alert_topic, root_of_alert_key,
 };
 use crate::keyspace::job::secret_key;
 use crate::keyspace::sync::{Row, Table};
 use crate::keyspace::topic::{STORED_SEPARATOR, STORED_SUBTREE_END};
 use crate::keyspace::{KeyKind, Tombstone};
-use crate::limits::OUTAGE_MIN_US;
 use crate::metadata::Metadata;
-use crate::planted::{Bug, planted};
 use crate::publisher;
 use crate::security::meet;
 use crate::state::rows::{ROW_WORK, Rows, SMALL_WORK};
@@ -24,7 +22,7 @@ use crate::state::snapshot::damaged;
 use crate::state::write::{Author, Writer};
 use crate::state::{Applied, ApplyError, Outcome, StateSnapshot, SyncRefusal};
 use crate::store::{Direction, StoreError, StoreSnapshot};
-use crate::topic::{TopicFilter, TopicName};
+use crate::topic::{LEVEL_SEPARATOR, TopicFilter, TopicName};
 
 /// All alerts, by name. Cheap to clone.
 pub type Alerts = Jobs<AlertInput>;
@@ -48,7 +46,7 @@ impl JobState {
             return SyncRefusal::Conflict.into();
         }
         let old = self.alerts.get(&name).cloned();
-        let (pending, raised, ages_from_us) = old.as_ref().map_or((0, 0, self.outage_end_us()), |old| {
+        let (pending, raised, ages_from_us) = old.as_ref().map_or((0, 0, self.lapses.end_us), |old| {
             (old.input.pending, old.input.raised, old.input.ages_from_us)
         });
         let starts_over = matches!(job.change, JobChange::Put { starts_over: true, .. });
@@ -124,31 +122,7 @@ impl JobState {
         }
     }
 
-    /// Records the end of an outage, if nothing shows that the cluster was available for a while after `available_until_us`.
-    pub(in crate::state) fn resume_alerts(&mut self, rows: &mut Rows, available_until_us: u64) {
-        let now_us = rows.log_time_us();
-        if now_us.saturating_sub(available_until_us) >= OUTAGE_MIN_US && !planted(Bug::OutageAsSilence) {
-            self.move_outage(rows, |_| now_us);
-        }
-    }
-
-    fn outage_end_us(&self) -> u64 {
-        self.outage.map_or(0, |outage| outage.end_us)
-    }
-
-    /// Replaces the end of the last outage, also in each alert. No time of an alert stays in the future.
-    pub(in crate::state) fn move_outage(&mut self, rows: &mut Rows, moved: impl Fn(u64) -> u64) {
-        let end_us = moved(self.outage_end_us());
-        let former = std::mem::replace(&mut self.outage, (end_us > 0).then_some(Outage { end_us }));
-        rows.replace(Table::Outage.key(&[]), former.as_ref(), self.outage.as_ref());
-        for (name, mut alert) in self.alerts.clone() {
-            alert.input.ages_from_us = moved(alert.input.ages_from_us);
-            alert.input.pending_from_us = alert.input.pending_from_us.min(rows.log_time_us());
-            self.store_alert(rows, name, Some(alert));
-        }
-    }
-
-    fn store_alert(&mut self, rows: &mut Rows, name: String, new: Option<AlertJob>) {
+    pub(super) fn store_alert(&mut self, rows: &mut Rows, name: String, new: Option<AlertJob>) {
         let new = new.filter(|alert| !alert.input.is_deleted || alert.input.has_objects());
         let old = self.alerts.remove(&name);
         rows.replace(Table::Alert.key(&[name.as_bytes()]), old.as_ref(), new.as_ref());
@@ -239,41 +213,61 @@ impl StateSnapshot {
         row.as_ref().map(AlertObject::from_row).transpose().map_err(damaged)
     }
 
-    /// The last deletion of a topic that can have had the value at the path `names` of the object at `root`.
-    pub fn last_deletion_at(&self, root: &str, names: &[&str]) -> Result<Option<Tombstone>, StoreError> {
+    /// The deletion since `since_us` that best explains why the object at `root` has no value at the path `names`: that of the topic at
+    /// the path, or else the last one beneath it, or else that of the nearest topic above it.
+    pub fn last_deletion_at(&self, root: &str, names: &[&str], since_us: u64) -> Result<Option<Tombstone>, StoreError> {
         /// The most tombstones beneath the path that are examined.
         const COUNT_MAX: usize = 1_024;
-        let (mut key, mut rows) = (vec![KeyKind::Tombstone as u8], Vec::new());
-        key.extend(
-            root.bytes()
-                .map(|byte| if byte == b'/' { STORED_SEPARATOR } else { byte }),
+        let levels = Vec::from_iter(
+            root.split(LEVEL_SEPARATOR)
+                .chain(names.iter().copied())
+                .map(str::as_bytes),
         );
-        for name in names {
-            rows.extend(self.store.get(&key)?);
-            key.push(STORED_SEPARATOR);
-            key.extend(name.as_bytes());
+        let key_of =
+            |kind: KeyKind, count: usize| [&[kind as u8], &levels[..count].join(&STORED_SEPARATOR)[..]].concat();
+        let parse = |row: Bytes| Tombstone::parse(&row).map_err(damaged);
+        let is_recent = |tombstone: &Tombstone| tombstone.deleted_at_us >= since_us;
+        for count in (levels.len() - names.len()..=levels.len()).rev() {
+            let key = key_of(KeyKind::Tombstone, count);
+            let mut found = self.store.get(&key)?.map(parse).transpose()?.filter(is_recent);
+            if found.is_none() && count == levels.len() {
+                let end = [&key[..], &[STORED_SUBTREE_END]].concat();
+                let rows = self.store.range(&key, Some(&end), Direction::Ascending).take(COUNT_MAX);
+                let beneath = rows.map(|row| parse(row?.1)).collect::<Result<Vec<_>, _>>()?;
+                found = beneath.into_iter().filter(is_recent).max_by_key(Tombstone::position);
+            }
+            // A topic that is still there has dropped the value itself.
+            if found.is_some() || self.store.get(&key_of(KeyKind::Topic, count))?.is_some() {
+                return Ok(found);
+            }
         }
-        let end = [&key[..], &[STORED_SUBTREE_END]].concat();
-        for row in self.store.range(&key, Some(&end), Direction::Ascending).take(COUNT_MAX) {
-            rows.push(row?.1);
-        }
-        let tombstones = rows.iter().map(|row| Tombstone::parse(row).map_err(damaged));
-        let tombstones = tombstones.collect::<Result<Vec<_>, _>>()?;
-        Ok(tombstones.into_iter().max_by_key(Tombstone::position))
+        Ok(None)
     }
 
-    /// The first roots with a row of the alert `name` from `start` on, and before `end`. All have so many `levels`.
-    pub fn alert_roots(
+    /// The first objects with a row of the alert `name` from the root `start` on, and before `end`. All have so many `levels`.
+    pub fn alert_objects(
         &self,
         name: &str,
         levels: usize,
         [start, end]: [Option<&str>; 2],
         count_max: usize,
-    ) -> Result<Vec<String>, StoreError> {
+    ) -> Result<Vec<(String, AlertObject)>, StoreError> {
         let bound = |root: Option<&str>, levels| {
             root.map_or_else(|| alert_objects_key(name, levels), |root| alert_object_key(name, root))
         };
-        self.roots_between(name, &bound(start, levels), &bound(end, levels + 1), count_max)
+        let rows = (self.store).range(
+            &bound(start, levels),
+            Some(&bound(end, levels + 1)),
+            Direction::Ascending,
+        );
+        let objects = rows.take(count_max).map(|row| {
+            let (key, value) = row?;
+            Ok((
+                root_of_alert_key(name, &key),
+                AlertObject::from_row(&value).map_err(damaged)?,
+            ))
+        });
+        objects.collect()
     }
 
     /// The first roots with a row of the alert `name` that do not have so many `levels`.

@@ -1,6 +1,7 @@
 //! Stores jobs, the node that runs each, and their progress.
 
 mod alerts;
+mod lapses;
 mod sources;
 
 use bytes::Bytes;
@@ -13,7 +14,7 @@ use super::sync::SyncRefusal;
 use super::{OpenError, Outcome, StateSnapshot};
 use crate::command::{ChangeJob, JobChange};
 use crate::keyspace::DefinitionKind;
-use crate::keyspace::job::alert::Outage;
+use crate::keyspace::job::lapse::Lapses;
 use crate::keyspace::job::{Job, secret_key};
 use crate::keyspace::sync::{Row, Table};
 use crate::store::{Direction, StoreError, StoreSnapshot};
@@ -27,7 +28,7 @@ pub(super) struct JobState {
     sources: Sources,
     /// The alerts, with their nodes and counts.
     alerts: Alerts,
-    outage: Option<Outage>,
+    lapses: Lapses,
 }
 
 impl JobState {
@@ -36,7 +37,9 @@ impl JobState {
             sync_jobs: read_jobs(store, Table::Job)?,
             sources: read_jobs(store, Table::Source)?,
             alerts: read_jobs(store, Table::Alert)?,
-            outage: (store.get(&Table::Outage.key(&[]))?.as_ref().map(Outage::from_row)).transpose()?,
+            lapses: (store.get(&Table::Outage.key(&[]))?.as_ref().map(Lapses::from_row))
+                .transpose()?
+                .unwrap_or_default(),
         })
     }
 
@@ -50,6 +53,10 @@ impl JobState {
 
     pub(super) const fn alerts(&self) -> &Alerts {
         &self.alerts
+    }
+
+    pub(super) const fn lapses(&self) -> &Lapses {
+        &self.lapses
     }
 }
 

@@ -3,12 +3,14 @@
 use super::*;
 use crate::command::{AlertPlace, AlertState, ChangeAlert, ChangeJob, JobChange, Transition, Transitions};
 use crate::keyspace::job::alert::AlertJob;
+use crate::keyspace::job::lapse::LapseKind;
 use crate::limits::OUTAGE_MIN_US;
 
 const RAISED: AlertState = AlertState {
     since_us: 1,
     is_raised: true,
-    has_expired: false,
+    is_unknown: false,
+    causes: None,
 };
 
 fn row(node: &Harness, name: &str) -> Option<AlertJob> {
@@ -121,4 +123,58 @@ fn only_a_long_gap_without_contact_is_an_outage() {
         row(&node, "later").unwrap().input.ages_from_us,
         row(&node, "x").unwrap().input.ages_from_us
     );
+}
+
+/// The kind of each lapse, and its start and end in minutes from `start_us`.
+fn lapses(node: &Harness, start_us: u64) -> Vec<(LapseKind, u64, u64)> {
+    let minutes = |time_us: u64| (time_us - start_us + OUTAGE_MIN_US / 2) / OUTAGE_MIN_US;
+    let lapses = node.state.definitions().lapses.list;
+    Vec::from_iter((lapses.iter()).map(|lapse| (lapse.kind, minutes(lapse.from_us), minutes(lapse.to_us))))
+}
+
+#[test]
+fn a_refusal_is_an_outage_although_entries_follow_and_the_state_is_restored() {
+    let mut node = Harness::new();
+    set(&mut node, "x", "alert");
+    let start_us = node.state.log_time_us();
+    for (minute, item) in [(1, Item::Refuse), (5, Item::Refuse), (9, Item::Expire { limit: 0 })] {
+        node.now_us = start_us + minute * OUTAGE_MIN_US;
+        node.items(&[item]);
+    }
+    node.restore();
+    node.items(&[Item::Resume { contact_until_us: 0 }]);
+    assert_eq!(lapses(&node, start_us), [(LapseKind::Outage, 1, 9)]);
+    assert_eq!(row(&node, "x").unwrap().input.ages_from_us, node.state.log_time_us());
+
+    node.items(&[Item::Refuse]);
+    node.items(&[Item::Resume { contact_until_us: 0 }]);
+    assert_eq!(lapses(&node, start_us).len(), 1, "a short refusal is no outage");
+    assert_eq!(node.state.definitions().lapses.refused_since_us, 0);
+}
+
+#[test]
+fn a_reset_takes_back_a_jump_and_the_timestamps_that_followed_it() {
+    let mut node = Harness::new();
+    node.run(put("a/1/state", "before"));
+    let start_us = node.state.log_time_us();
+    let at = |minute: u64| start_us + minute * OUTAGE_MIN_US;
+    node.now_us = at(1_001);
+    node.items(&[Item::Jump { from_us: at(1) }]);
+    assert_eq!(lapses(&node, start_us), [(LapseKind::Jump, 1, 1_001)]);
+    node.now_us = at(1_002);
+    node.run(put("a/2/state", "ahead"));
+    node.now_us = at(1_010);
+    node.items(&[Item::Expire { limit: 0 }]);
+    node.now_us = at(10);
+    node.items(&[Item::ResetTime]);
+    node.restore();
+    assert_eq!(lapses(&node, start_us), [(LapseKind::Reset, 1_010, 10)]);
+    node.now_us = at(1_005);
+    apply(&mut node, put("a/3/state", "later"));
+    let corrected = ["a/1/state", "a/2/state", "a/3/state"].map(|topic| {
+        let record = node.get(topic).unwrap();
+        let time_us = (node.state.definitions().lapses).corrected_us(record.timestamp_us(), record.revision());
+        (time_us + OUTAGE_MIN_US / 2 - start_us) / OUTAGE_MIN_US
+    });
+    assert_eq!(corrected, [0, 2, 1_005]);
 }

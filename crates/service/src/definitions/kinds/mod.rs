@@ -97,7 +97,7 @@ pub(super) fn names(state: &StateSnapshot, kind: Kind) -> Vec<String> {
     #[rustfmt::skip]
     let all @ Definitions {
         defaults, quotas, histories, databases, catalog, sinks, keeps, sources, jobs, directory,
-        alerts: _, presence: _, members: _,
+        alerts: _, lapses: _, presence: _, members: _,
     } = state.definitions();
     match kind {
         Kind::Defaults => owned(defaults.keys()),
