@@ -113,5 +113,6 @@ pub(crate) fn judge_room(alarms: &Alarms, replica: &Replica) {
         .collect();
     let refusal = room::refusal(&voters);
     alarms.refuse(refusal.as_deref());
+    replica.set_refusing(refusal.is_some());
     alarms.set(AlarmKind::WritesRefused, node_id, refusal);
 }

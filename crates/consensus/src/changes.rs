@@ -23,6 +23,14 @@ pub struct ChangeBatch {
     pub changes: Vec<Change>,
 }
 
+impl ChangeBatch {
+    /// Its approximate memory, bytes.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        self.changes.iter().map(bytes_of).sum()
+    }
+}
+
 /// The result of a read.
 #[derive(Debug)]
 pub enum Read {
@@ -108,7 +116,7 @@ impl ChangeRing {
 
     /// Appends a batch, dropping the oldest ones that no longer fit.
     pub fn push(&self, batch: ChangeBatch) {
-        let bytes = batch.changes.iter().map(bytes_of).sum();
+        let bytes = batch.bytes();
         let mut inner = self.inner.lock();
         let last_revision = inner
             .batches

@@ -93,12 +93,12 @@ impl CheckpointMark {
     }
 }
 
-fn encode(index: u64) -> Vec<u8> {
+pub(crate) fn encode(index: u64) -> Vec<u8> {
     let index = index.to_be_bytes();
     [&index[..], &crc32c::crc32c(&index).to_be_bytes()].concat()
 }
 
-fn decode(bytes: &[u8]) -> Option<u64> {
+pub(crate) fn decode(bytes: &[u8]) -> Option<u64> {
     let index = u64::from_be_bytes(*bytes.first_chunk()?);
     (encode(index) == bytes).then_some(index)
 }

@@ -6,9 +6,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use banyan_core::command::{EntryBuilder, Item};
+use banyan_core::feature::RECORDS_LAPSES;
 use banyan_core::limits::{
     ASSIGN_CHUNK_MESSAGES_MAX, COMPACTION_CHUNK_TOMBSTONES_MAX, EXPIRY_CHUNK_TOPICS_MAX, RECEIPT_CHUNK_MAX,
     SESSION_CHUNK_MAX, TRIM_CHUNK_MESSAGES_MAX,
@@ -27,6 +29,8 @@ use crate::types::{NodeId, TypeConfig};
 
 /// Ticks in a row at which housekeeping yields to long entries.
 const SKIPPED_TICKS_MAX: u32 = 4;
+/// A new leader has the free space of all members by then.
+const REFUSAL_KNOWN_AFTER: Duration = Duration::from_secs(3);
 
 /// One entry does a limited amount of each kind of work, so a round may need several.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -138,6 +142,15 @@ impl Housekeeper {
         }
         if state.quotas_due() {
             entry.push_item(&Item::CountQuotas);
+        }
+        let is_refused = state.lapses().refused_since_us > 0;
+        match self.shared.availability.refuses.load(Ordering::Relaxed) {
+            true if !is_refused && state.feature_level() >= RECORDS_LAPSES => entry.push_item(&Item::Refuse),
+            // A node that has just started does not know yet whether the disks have room.
+            false if is_refused && clock.led_since.elapsed() >= REFUSAL_KNOWN_AFTER => entry.push_item(&Item::Resume {
+                contact_until_us: now_us,
+            }),
+            _ => {}
         }
         if let Some(limits) = limits {
             self.lose_nodes(&state, limits.node_lost, clock.led_since, &mut entry);

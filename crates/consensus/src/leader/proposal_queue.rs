@@ -19,8 +19,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use banyan_core::command::{Batch, BatchId, Entry, EntryBuilder, Item, MemberChange};
-use banyan_core::feature::FeatureLevel;
-use banyan_core::limits::ENTRY_BYTES_TARGET;
+use banyan_core::feature::{FeatureLevel, RECORDS_LAPSES};
+use banyan_core::limits::{ENTRY_BYTES_TARGET, OUTAGE_MIN_US};
 use banyan_core::planted::{Bug, planted};
 use banyan_runtime::gather;
 use banyan_storage::fatal::FatalError;
@@ -443,6 +443,10 @@ impl ProposalQueue {
     }
 
     async fn reset_time(&mut self, written: oneshot::Sender<()>) {
+        // Apply learns from this entry by how much the time is set back.
+        let mut present = EntryBuilder::new();
+        present.push_item(&Item::Expire { limit: 0 });
+        self.propose(present, Waiting::default()).await;
         let (Some(time_us), Some(term)) = (self.clocks.time().agreed_us(), &mut self.term) else {
             return;
         };
@@ -468,8 +472,11 @@ impl ProposalQueue {
     async fn propose(&mut self, mut entry: EntryBuilder, waiting: Waiting) {
         assert!(!entry.is_empty(), "an empty entry would cost every member a sync");
         if let Some(time_us) = self.stamp().await {
-            if let Some(resume) = self.resumption(time_us) {
-                entry.prepend_item(&resume);
+            let leap_us = (self.term.as_mut()).map_or(0, |term| std::mem::take(&mut term.time.unlogged_us));
+            let is_jump = leap_us >= OUTAGE_MIN_US && *self.shared.feature_level.borrow() >= RECORDS_LAPSES;
+            let from_us = if is_jump { time_us - leap_us } else { time_us };
+            if let Some(first) = self.resumption(from_us).or(is_jump.then_some(Item::Jump { from_us })) {
+                entry.prepend_item(&first);
             }
             self.append(entry.finish(time_us), waiting).await;
         }

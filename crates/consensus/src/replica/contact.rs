@@ -10,6 +10,7 @@ use std::sync::Weak;
 use std::time::Duration;
 
 use banyan_peer::{Channel, PeerError};
+use banyan_runtime::{blocking, tasks};
 use openraft::async_runtime::Instant as _;
 use openraft::raft::linearizable_read::LinearizerOption;
 use tokio::time::Instant;
@@ -133,8 +134,11 @@ impl Replica {
             true => self.confirm().await.map_err(PeerError::Failed),
             false => CONFIRM.send(&self.peers, leader, &(), READ_INDEX_TIMEOUT).await,
         };
-        if answer.is_ok() {
-            (self.shared.availability).record_contact(self.log_time_us(), self.applied().log_time_us);
+        let now_us = self.log_time_us();
+        if answer.is_ok() && (self.shared.availability).record_contact(now_us, self.applied().log_time_us) {
+            let file = self.contact_file.clone();
+            // A slow disk must not delay the next confirmation, and a full one is no reason to stop.
+            tasks::spawn(async move { drop(blocking::run_in_background(move || file.save(now_us)).await) });
         }
         let mut contact = self.contact.lock();
         contact.refusal = None;

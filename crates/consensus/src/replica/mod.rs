@@ -58,6 +58,7 @@ use crate::network::Restraint;
 use crate::read_index::{ReadIndex, ReadIndexError};
 use crate::requests::READ_INDEX;
 use crate::snapshot::{SnapshotIntake, SnapshotNeed};
+use crate::time::availability::ContactFile;
 use crate::time::voter_clocks::VoterClocks;
 use crate::timing::clock::RaftClock;
 use crate::timing::timings::Timings;
@@ -76,6 +77,7 @@ pub struct Replica {
     pub(crate) intake: Arc<SnapshotIntake>,
     read_index: ReadIndex,
     contact: Mutex<Contact>,
+    contact_file: ContactFile,
     restraint: Arc<Restraint>,
     submissions: Submissions,
     leadership: watch::Receiver<Leadership>,

@@ -42,6 +42,7 @@ use crate::members::file::MembersFile;
 use crate::network::NetworkFactory;
 use crate::read_index::ReadIndex;
 use crate::snapshot::SnapshotIntake;
+use crate::time::availability::ContactFile;
 use crate::time::voter_clocks::VoterClocks;
 use crate::timing::clock::RaftClock;
 use crate::timing::lost_leader::LostLeader;
@@ -148,6 +149,8 @@ impl Replica {
             settings.feature_level_max,
             fatal.clone(),
         );
+        let contact_file = ContactFile::new(Arc::clone(&components.disk), directory);
+        shared.availability.load(&contact_file);
         verify_at_start(directory, &components.disk, &log, &shared, opened_state, &tasks).await?;
         load_topic_cache(&shared);
         let data_loss_check = ReplicaDataLossCheck::open(settings.node_id, &components.disk, directory, &shared, &log)?;
@@ -262,6 +265,7 @@ impl Replica {
             intake: Arc::new(SnapshotIntake::new(Arc::clone(&components.disk), directory)),
             read_index,
             contact: Mutex::default(),
+            contact_file,
             restraint,
             submissions,
             leadership,

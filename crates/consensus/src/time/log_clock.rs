@@ -36,6 +36,8 @@ pub(crate) struct LogClock {
     behind_since: Option<Instant>,
     /// The size of the leaps that are in doubt, microseconds, and the end of the doubt.
     doubt: Option<(u64, Instant)>,
+    /// The size of those that no entry has yet.
+    pub(crate) unlogged_us: u64,
 }
 
 impl LogClock {
@@ -50,6 +52,7 @@ impl LogClock {
             has_followed: false,
             behind_since: None,
             doubt: None,
+            unlogged_us: 0,
         }
     }
 
@@ -103,6 +106,7 @@ impl LogClock {
         self.behind_since = None;
         let until = self.doubt.map_or(since + wait, |(_, until)| until.max(since + wait));
         self.doubt = Some((self.doubted_us() + leap_us, until));
+        self.unlogged_us += leap_us;
         true
     }
 
@@ -130,7 +134,7 @@ impl LogClock {
     pub(crate) fn set_back(&mut self, time_us: u64) {
         self.last = Reading::new(time_us);
         self.steady_since = self.last.at;
-        self.doubt = None;
+        (self.doubt, self.unlogged_us) = (None, 0);
     }
 }
 

@@ -11,12 +11,14 @@ pub(crate) mod availability;
 pub(crate) mod log_clock;
 pub(crate) mod voter_clocks;
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+pub use self::availability::CONTACT_FILE;
 use crate::Replica;
 use crate::leader::proposal_queue::Submission;
 use crate::members::request::MemberRequestError;
@@ -72,6 +74,11 @@ impl Replica {
     #[must_use]
     pub fn agreed_time_us(&self) -> Option<u64> {
         self.voter_clocks.time().agreed_us()
+    }
+
+    /// Tells whether this node refuses writes for lack of disk space. A leader records that in the log, as an outage.
+    pub fn set_refusing(&self, refuses: bool) {
+        self.shared.availability.refuses.store(refuses, Ordering::Relaxed);
     }
 
     /// Records the time in an answer that has just arrived from another member.

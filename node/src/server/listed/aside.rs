@@ -16,9 +16,10 @@ use crate::server::founding::Record;
 use crate::server::{RunError, files};
 
 /// Other files stay: they may be the operator's, such as certificates.
-const FILES: [&str; 7] = [
+const FILES: [&str; 8] = [
     DirectoryVerdict::Damaged.file(),
     checkpoint_mark::FILE,
+    banyan_consensus::time::CONTACT_FILE,
     files::NODE_ID,
     files::CLUSTER_ID,
     files::NONCE,

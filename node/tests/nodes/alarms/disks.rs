@@ -225,7 +225,8 @@ fn alerts_store_the_end_of_a_long_refusal() {
     disks[0].set_free(TOTAL);
     wait::until("its end in the state", ALARM_TIMEOUT, || {
         let state = node.service().reader().local();
-        (state.definitions().alerts["silent"].input.ages_from_us > ends_us).then_some(())
+        let outage = *state.definitions().lapses.list.last()?;
+        (outage.to_us > ends_us && outage.from_us < ends_us - OUTAGE_MIN_US).then_some(())
     });
 }
 

@@ -85,6 +85,7 @@ pub(super) const KINDS: &[Kind] = {
 /// Files that are empty, that no start depends on, or that have the format and the checks of a kind above.
 const OTHERS: &[&str] = &[
     "repairs",
+    "contact",
     "entry-nonce",
     "requires-secret",
     "log/lock",
