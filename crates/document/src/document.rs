@@ -131,6 +131,11 @@ impl<'a> Document<'a> {
         }
     }
 
+    /// The text of its payload.
+    pub(crate) const fn text(&self) -> &'a str {
+        self.text
+    }
+
     /// This document with [exact](crate::exact) integers in its payload.
     #[must_use]
     pub fn exact(mut self) -> Self {

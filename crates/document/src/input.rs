@@ -1,10 +1,15 @@
 //! What conditions and fields read of a document, and the sources that provide it: the document itself, or columns.
 
-use crate::date::begins_with_date;
+use std::borrow::Cow;
+
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::date::holds_date;
 use crate::datum::Datum;
 use crate::lookup::{Miss, Node, Shape};
 use crate::object::Times;
 use crate::path::{Selector, SingularPath};
+use crate::query::selected_at;
 use crate::{Document, Value};
 
 /// One fact about a document. Each can be kept as a column.
@@ -25,12 +30,18 @@ pub(crate) enum Reading {
     Time,
     /// `true` if the value is a string with a date, and otherwise absent.
     HoldsDate,
+    /// The text that `select` returns, as a string.
+    Json,
+    /// The object as `select` returns it without paths. No column has it.
+    Whole,
+    /// A revision at which the object was as it is now. Only columns have it.
+    Revision,
 }
 
 impl Reading {
     /// Whether it needs all that is at its path.
     pub const fn needs_value(self) -> bool {
-        matches!(self, Self::Value(_) | Self::Text)
+        matches!(self, Self::Value(_) | Self::Text | Self::Json | Self::Whole)
     }
 }
 
@@ -53,9 +64,38 @@ pub(crate) struct Parsed<'a> {
     pub times: Option<&'a Times>,
     /// For `$` itself, if the object has topics of alerts.
     pub without_alerts: Option<&'a Document<'a>>,
+    /// See [`Spellings`](crate::pruning::Spellings).
+    pub spellings: &'a [(u64, Box<str>)],
 }
 
 impl Input {
+    /// A hash of its path, which is the same in every version.
+    pub(crate) fn key(&self) -> u64 {
+        let mut bytes = Vec::new();
+        match &self.path {
+            SingularPath::Payload(selectors) => {
+                for selector in selectors {
+                    match selector {
+                        Selector::Name(name) => bytes.extend(name.as_bytes()),
+                        Selector::Index(index) => bytes.extend(&index.to_be_bytes()),
+                    }
+                    bytes.extend(&[0xFF]);
+                }
+            }
+            SingularPath::Timestamp => bytes.extend(b"timestamp"),
+            _ => bytes.extend(b"field"),
+        }
+        xxh3_64(&bytes)
+    }
+
+    /// Whether it is the timestamp of the newest topic that it needs.
+    pub(crate) const fn is_time(&self) -> bool {
+        matches!(
+            (self.reading, &self.path),
+            (Reading::Time, _) | (Reading::Value(_), SingularPath::Timestamp)
+        )
+    }
+
     /// The names of its path into the object, before the first index; `None` for a field such as `topic`.
     pub(crate) fn names(&self) -> Option<Vec<&str>> {
         let SingularPath::Payload(selectors) = &self.path else {
@@ -109,10 +149,29 @@ impl<'a> Parsed<'a> {
                 _ => Datum::Absent,
             },
             Reading::HoldsDate => match own() {
-                Datum::String(text) if begins_with_date(text) => Datum::Bool(true),
+                Datum::String(text) if holds_date(text) => Datum::Bool(true),
                 _ => Datum::Absent,
             },
+            Reading::Json | Reading::Whole | Reading::Revision => Datum::Absent,
         })
+    }
+
+    /// The text that `select` returns for the path of `input`.
+    pub fn json(&self, input: &Input) -> Option<Cow<'a, str>> {
+        let SingularPath::Payload(selectors) = &input.path else {
+            return None;
+        };
+        let found = Node::new(&self.document.payload, true).find(selectors).ok()?;
+        let key = input.key();
+        let mut spellings = self.spellings.iter().filter(|(other, _)| *other == key);
+        match (found.value, spellings.next(), spellings.next()) {
+            (Value::Array(_) | Value::Object(_), ..) => {}
+            (value, Some((_, only)), None) if Value::parse(only).is_ok_and(|own| own == *value) => {
+                return Some(Cow::Borrowed(only));
+            }
+            _ => {}
+        }
+        selected_at(&input.names()?, self.document.text()).map(Cow::Owned)
     }
 
     fn spelled_at(&self, selectors: &[Selector], shape: Shape) -> Option<&'a Value> {

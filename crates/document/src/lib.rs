@@ -14,6 +14,7 @@
 //! | `lookup` | follows a path through topics and their values |
 //! | `datum`, `input` | a value within a condition; what a condition reads of a document |
 //! | `condition` | logical expressions over paths |
+//! | `reach` | the topics and the parts of payloads that some paths read |
 //! | `pruning` | parses only what some paths read |
 //! | `object` | a subtree as one value |
 //! | [`columns`] | the inputs of many objects, as arrays |
@@ -38,6 +39,7 @@ mod object;
 mod path;
 mod pruning;
 pub mod query;
+mod reach;
 mod scanner;
 mod value;
 
@@ -45,7 +47,8 @@ pub use condition::{Condition, Parameters};
 pub use datum::number_in;
 pub use document::{Document, Fields, Unreadable};
 pub use input::Input;
-pub use object::{Children, Fit, Folded, Object, Part};
+pub use object::{Fit, Folded, Object, Part};
 pub use path::Path;
+pub use reach::{INPUTS_MAX, Need, Reach};
 pub use scanner::SyntaxError;
 pub use value::{Value, total};

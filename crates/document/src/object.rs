@@ -4,20 +4,21 @@
 //! [Paths](crate::lookup) look there too. The topics of alerts are children, but change neither the times nor the value of `$` itself.
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
 
 use banyan_api::record::encode_base64;
 
-use crate::document::is_binary;
-use crate::input::{Input, Parsed, Reading};
-use crate::path::{Selector, SingularPath};
-use crate::pruning::{Paths, WHOLE};
+use crate::document::{alone_if_large, begins_like_json, is_binary};
+use crate::input::Parsed;
+use crate::pruning::Spellings;
+use crate::reach::Paths;
 use crate::scanner::BLANKS;
-use crate::{Document, Fields, Value};
+use crate::{Document, Fields, Reach, Value};
 
 pub(crate) const OWN_VALUE: &str = ".value";
 /// The only field of the object that stands for a binary payload.
 const BINARY: &str = ".base64";
+/// Where only [the time](crate::Need::Time) of a topic is needed, a longer payload is not parsed. Bytes.
+const SHORT_PAYLOAD_BYTES: usize = 128;
 
 /// One topic of an object.
 #[derive(Debug, Clone, Copy)]
@@ -28,6 +29,8 @@ pub struct Part<'a> {
     pub payload: &'a [u8],
     /// Whether an alert has written it.
     pub is_alert: bool,
+    /// The size with which it counts for the [limit](Reach::bytes_max) of its object.
+    pub bytes: usize,
 }
 
 /// The topics at and beneath a root.
@@ -52,7 +55,7 @@ pub enum Fit {
     Nothing,
 }
 
-/// Some [`Children`] of an object, parsed. It serves every query that reads the same ones.
+/// The parts of an object within a [`Reach`], parsed. It serves every query with that reach.
 #[derive(Debug)]
 pub struct Folded {
     /// The root, the publisher of the newest topic, and the JSON of `value`, in one buffer.
@@ -61,6 +64,7 @@ pub struct Folded {
     json_at: usize,
     value: Value,
     times: Times,
+    spellings: Vec<(u64, Box<str>)>,
     pub(crate) fit: Fit,
     /// The object without the topics of alerts, if it has some, and `$` itself is read.
     without_alerts: Option<Box<Self>>,
@@ -71,89 +75,6 @@ pub struct Folded {
 pub(crate) struct Times {
     pub newest_us: u64,
     children: Vec<(String, Self)>,
-}
-
-/// The children of an object that some paths read. A child is a topic one level below the root, or a field of the root's own value.
-#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Children {
-    is_all: bool,
-    names: BTreeSet<String>,
-    /// Whether the timestamps within them are read too.
-    has_times: bool,
-    /// Whether the timestamp or the publisher of the object is read. They are those of its newest topic.
-    has_newest: bool,
-    /// Whether the value of `$` itself is read.
-    has_whole: bool,
-}
-
-impl Children {
-    pub(crate) const ALL: Self = Self {
-        is_all: true,
-        names: BTreeSet::new(),
-        has_times: false,
-        has_newest: false,
-        has_whole: false,
-    };
-
-    /// The children that `inputs` read.
-    pub fn of<'a>(inputs: impl IntoIterator<Item = &'a Input>) -> Self {
-        let mut children = Self::default();
-        for input in inputs {
-            children.add(input);
-        }
-        children
-    }
-
-    pub(crate) fn add(&mut self, input: &Input) {
-        self.has_times |= input.reading == Reading::Time;
-        match &input.path {
-            SingularPath::Payload(selectors) => match selectors.first() {
-                Some(Selector::Name(name)) => self.add_name(name),
-                Some(Selector::Index(_)) => self.is_all = true,
-                None => {
-                    self.is_all = true;
-                    self.has_whole |= input.reading.needs_value();
-                }
-            },
-            SingularPath::Timestamp | SingularPath::Publisher => self.has_newest = true,
-            SingularPath::Topic | SingularPath::TopicLevel(_) | SingularPath::ContentType => {}
-        }
-    }
-
-    /// The children whose new values can change what these or the `other` ones give.
-    pub fn influencing(&self, other: &Self) -> Self {
-        match [self, other].iter().any(|one| one.is_all || one.has_newest) {
-            true => Self::ALL,
-            false => Self {
-                names: &self.names | &other.names,
-                ..Self::default()
-            },
-        }
-    }
-
-    pub(crate) const fn add_all(&mut self) {
-        self.is_all = true;
-    }
-
-    pub(crate) fn add_name(&mut self, name: &str) {
-        self.names.insert(name.to_owned());
-    }
-
-    /// Whether they need `topic`, whose first `root_bytes` are the root of its object.
-    pub fn need(&self, root_bytes: usize, topic: &str) -> bool {
-        let level = topic.get(root_bytes + 1..).and_then(|rest| rest.split('/').next());
-        self.contain(level.unwrap_or(OWN_VALUE))
-    }
-
-    /// Whether they need the topics at and beneath the `level` after the root; `None` stands for the root itself.
-    pub fn need_level(&self, level: Option<&[u8]>) -> bool {
-        let is_level = |name: &str| level.is_none_or(|level| level == name.as_bytes() || level == OWN_VALUE.as_bytes());
-        self.is_all || self.has_newest || self.names.iter().any(|name| is_level(name))
-    }
-
-    fn contain(&self, name: &str) -> bool {
-        self.is_all || self.names.contains(name) || name == OWN_VALUE && !self.names.is_empty()
-    }
 }
 
 impl Folded {
@@ -177,6 +98,7 @@ impl Folded {
             document: &self.document(),
             times: Some(&self.times),
             without_alerts: self.without_alerts.as_deref().map(Self::document).as_ref(),
+            spellings: &self.spellings,
         })
     }
 
@@ -232,77 +154,86 @@ impl<'a> Object<'a> {
         first.and_then(|topic| topic.get(..self.root_bytes)).unwrap_or_default()
     }
 
+    /// Its topics, in key order.
+    pub(crate) const fn parts(self) -> &'a [Part<'a>] {
+        self.parts
+    }
+
     /// The size of its payloads.
     pub fn bytes(self) -> usize {
         self.parts.iter().map(|part| part.payload.len()).sum()
     }
 
-    /// Parses the `wanted` children.
-    pub fn parse(self, wanted: &Children) -> Folded {
-        self.parse_pruned(wanted, &WHOLE)
-    }
-
-    /// Parses the `wanted` children for inputs that read only `paths`.
-    pub(crate) fn parse_pruned(self, wanted: &Children, paths: &Paths) -> Folded {
+    /// Parses what `reach` reads.
+    pub fn parse(self, reach: &Reach) -> Folded {
         let Fields { topic, publisher, .. } = self.newest().fields;
         let mut texts = String::with_capacity(topic.len() + publisher.len() + 256);
         texts.extend([&topic[..self.root_bytes], publisher]);
-        let has_value = self.fit != Fit::Nothing && wanted.contain(OWN_VALUE);
+        let spellings = Spellings::default();
         Folded {
             publisher_at: self.root_bytes,
             json_at: texts.len(),
-            value: if has_value {
-                self.fold(wanted, paths, &mut texts)
-            } else {
+            value: if self.fit == Fit::Nothing || reach.paths.is_empty() {
                 Value::Null
+            } else {
+                self.fold(&reach.paths, &mut texts, &spellings)
             },
             fit: self.fit,
-            without_alerts: if wanted.has_whole {
-                self.parse_without_alerts(wanted)
+            without_alerts: if reach.has_whole {
+                self.parse_without_alerts(reach)
             } else {
                 None
             },
-            times: self.times(wanted.has_times.then_some(wanted)),
+            times: self.times(reach.has_times.then_some(&reach.paths)),
+            spellings: spellings.into_inner(),
             texts,
         }
     }
 
+    /// As [`parse`](Self::parse), while no other large object is parsed.
+    pub fn parse_alone(self, reach: &Reach) -> Folded {
+        let _alone = alone_if_large(self.bytes());
+        self.parse(reach)
+    }
+
     /// `None` if it has no topics of alerts, or no others.
-    fn parse_without_alerts(self, wanted: &Children) -> Option<Box<Folded>> {
+    fn parse_without_alerts(self, reach: &Reach) -> Option<Box<Folded>> {
         self.parts.iter().find(|part| part.is_alert)?;
         let parts = Vec::from_iter(self.parts.iter().filter(|part| !part.is_alert).copied());
         Some(Box::new(
-            Object::new(self.root(), &parts)?.cut_to(self.fit).parse(wanted),
+            Object::new(self.root(), &parts)?.cut_to(self.fit).parse(reach),
         ))
     }
 
-    /// The object with only the `wanted` children. Appends it to `text` too, where numbers keep their digits.
-    fn fold(self, wanted: &Children, paths: &Paths, text: &mut String) -> Value {
+    /// The object with only the children in `paths`. Appends it to `text` too, where numbers keep their digits.
+    fn fold(self, paths: &Paths, text: &mut String, spellings: &Spellings) -> Value {
         if let Some(leaf) = self.leaf() {
-            return leaf.fold(paths, text);
+            return leaf.fold(paths, text, spellings);
         }
         let mut children = Vec::new();
         text.push('{');
-        for (name, child) in self.children().filter(|(name, _)| wanted.contain(name)) {
+        for (name, child) in self.children() {
             let Some(within) = paths.within(name) else { continue };
             if !children.is_empty() {
                 text.push(',');
             }
             push_quoted(name, text);
             text.push(':');
-            children.push((name.to_owned(), child.fold(&Children::ALL, within, text)));
+            children.push((name.to_owned(), child.fold(within, text, spellings)));
         }
         text.push('}');
         Value::Object(children)
     }
 
-    fn times(self, wanted: Option<&Children>) -> Times {
+    fn times(self, paths: Option<&Paths>) -> Times {
         let mut children = Vec::new();
-        if let Some(wanted) = wanted
-            && self.leaf().is_none()
-        {
-            for (name, child) in self.children().filter(|(name, _)| wanted.contain(name)) {
-                children.push((name.to_owned(), child.times(Some(&Children::ALL))));
+        if let Some(paths) = paths.filter(|paths| paths.needs_value() && self.leaf().is_none()) {
+            for (name, child) in self.children() {
+                children.extend(
+                    paths
+                        .within(name)
+                        .map(|within| (name.to_owned(), child.times(Some(within)))),
+                );
             }
         }
         Times {
@@ -349,21 +280,35 @@ impl<'a> Object<'a> {
     }
 }
 
-impl Part<'_> {
+impl<'a> Part<'a> {
+    /// A payload that serves as well where only [its time](crate::Need::Time) is needed: the own one, or a short one of the same kind.
+    pub fn short_payload(&self) -> &'a [u8] {
+        match self.payload.get(..SHORT_PAYLOAD_BYTES) {
+            None => self.payload,
+            Some(start) if begins_like_json(&String::from_utf8_lossy(start)) => b"{}",
+            Some(_) => b"0",
+        }
+    }
+
     /// Text that is not JSON becomes a string.
-    fn fold(&self, paths: &Paths, text: &mut String) -> Value {
+    fn fold(&self, paths: &Paths, text: &mut String, spellings: &Spellings) -> Value {
+        let bytes = if paths.needs_value() {
+            self.payload
+        } else {
+            self.short_payload()
+        };
         let readable = if self.fields.content_type.is_some_and(is_binary) {
             None
         } else {
-            str::from_utf8(self.payload).ok()
+            str::from_utf8(bytes).ok()
         };
         let Some(payload) = readable else {
-            let value = Value::Object(vec![(BINARY.to_owned(), Value::String(encode_base64(self.payload)))]);
+            let value = Value::Object(vec![(BINARY.to_owned(), Value::String(encode_base64(bytes)))]);
             text.push_str(&value.to_string());
             return value;
         };
         let json = payload.strip_prefix('\u{feff}').unwrap_or(payload);
-        if let Ok(value) = paths.parse(json) {
+        if let Ok(value) = paths.parse(json, spellings) {
             // Line ends occur only between tokens, and would break the lines of a stream.
             let json = json.trim_matches(BLANKS);
             match json.as_bytes().contains(&b'\n') || json.as_bytes().contains(&b'\r') {

@@ -1,91 +1,48 @@
 //! Parses only the parts of a JSON text that some paths read. It accepts the same texts as [`Value::parse`].
 
+use std::cell::RefCell;
 use std::fmt;
 
 use serde::de::{DeserializeSeed, Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
+use serde_json::value::RawValue;
 
 use crate::Value;
-use crate::date::begins_with_date;
+use crate::date::holds_date;
 use crate::document::begins_like_json;
-use crate::input::{Input, Reading};
-use crate::object::OWN_VALUE;
-use crate::path::{Selector, SingularPath};
+use crate::reach::{NOTHING, Paths};
 
-/// The parts of a value that are read. The default reads only whether it exists.
-#[derive(Default)]
-pub(crate) struct Paths {
-    is_whole: bool,
-    /// Whether a string is kept if it holds a date.
-    keeps_date: bool,
-    fields: Vec<(String, Self)>,
+/// The simple values at some paths as they are written, each with the [key](crate::Input::key) of its path.
+pub(crate) type Spellings = RefCell<Vec<(u64, Box<str>)>>;
+
+#[derive(Clone, Copy)]
+struct Pruner<'a> {
+    paths: &'a Paths,
+    spellings: &'a Spellings,
 }
-
-pub(crate) static WHOLE: Paths = Paths {
-    is_whole: true,
-    keeps_date: false,
-    fields: Vec::new(),
-};
-static NOTHING: Paths = Paths {
-    is_whole: false,
-    keeps_date: false,
-    fields: Vec::new(),
-};
 
 impl Paths {
-    pub fn of<'a>(inputs: impl IntoIterator<Item = &'a Input>) -> Self {
-        let mut paths = Self::default();
-        for Input { reading, path } in inputs {
-            if let SingularPath::Payload(selectors) = path {
-                paths.add(selectors, *reading);
-            }
-        }
-        paths
-    }
-
-    fn add(&mut self, selectors: &[Selector], reading: Reading) {
-        /// Bounds the recursion.
-        const DEPTH_MAX: usize = 32;
-        match selectors {
-            [] => {
-                self.is_whole |= reading.needs_value();
-                self.keeps_date |= reading == Reading::HoldsDate;
-            }
-            [Selector::Name(name), rest @ ..] if name != OWN_VALUE && rest.len() < DEPTH_MAX => {
-                if self.fields.iter().all(|(other, _)| other != name) {
-                    self.fields.push((name.clone(), Self::default()));
-                }
-                let named = self.fields.iter_mut().filter(|(other, _)| other == name);
-                named.for_each(|(_, within)| within.add(rest, reading));
-            }
-            _ => self.is_whole = true,
-        }
-    }
-
-    /// The parts of the field `name`, if any are read.
-    pub fn within(&self, name: &str) -> Option<&Self> {
-        if self.is_whole || name == OWN_VALUE {
-            return Some(self);
-        }
-        self.fields
-            .iter()
-            .find(|(other, _)| other == name)
-            .map(|(_, within)| within)
-    }
-
     /// A simple value that is not read becomes `null`, and an array empty.
-    pub fn parse(&self, text: &str) -> Result<Value, serde_json::Error> {
+    pub fn parse(&self, text: &str, spellings: &Spellings) -> Result<Value, serde_json::Error> {
         let mut deserializer = serde_json::Deserializer::from_str(text);
-        let value = self.deserialize(&mut deserializer)?;
-        deserializer.end().map(|()| value)
+        let count = spellings.borrow().len();
+        let parsed = Pruner { paths: self, spellings }.deserialize(&mut deserializer);
+        (parsed.and_then(|value| deserializer.end().map(|()| value)))
+            .inspect_err(|_| spellings.borrow_mut().truncate(count))
     }
 }
 
-impl<'de> DeserializeSeed<'de> for &Paths {
+impl<'de> DeserializeSeed<'de> for Pruner<'_> {
     type Value = Value;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Value, D::Error> {
-        match self.is_whole {
+        if let Some(key) = self.paths.spelled_as {
+            let text = <&RawValue>::deserialize(deserializer)?.get();
+            let simple = if begins_like_json(text) { "" } else { text };
+            self.spellings.borrow_mut().push((key, simple.into()));
+            return Value::parse(text).map_err(D::Error::custom);
+        }
+        match self.paths.is_whole {
             true => Value::deserialize(deserializer),
             // `IgnoredAny` would accept lone surrogates, huge numbers and any depth.
             false => deserializer.deserialize_any(self),
@@ -93,7 +50,7 @@ impl<'de> DeserializeSeed<'de> for &Paths {
     }
 }
 
-impl<'de> Visitor<'de> for &Paths {
+impl<'de> Visitor<'de> for Pruner<'_> {
     type Value = Value;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -124,7 +81,7 @@ impl<'de> Visitor<'de> for &Paths {
     }
 
     fn visit_str<E>(self, text: &str) -> Result<Value, E> {
-        let matters = self.keeps_date && begins_with_date(text) || !self.fields.is_empty() && begins_like_json(text);
+        let matters = self.paths.keeps_date && holds_date(text) || self.paths.has_fields() && begins_like_json(text);
         Ok(if matters {
             Value::String(text.to_owned())
         } else {
@@ -133,14 +90,16 @@ impl<'de> Visitor<'de> for &Paths {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut access: A) -> Result<Value, A::Error> {
-        while access.next_element_seed(&NOTHING)?.is_some() {}
+        let (paths, spellings) = (&NOTHING, self.spellings);
+        while access.next_element_seed(Pruner { paths, spellings })?.is_some() {}
         Ok(Value::Array(Vec::new()))
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut access: A) -> Result<Value, A::Error> {
         let mut fields: Vec<(String, Value)> = Vec::new();
-        while let Some(field) = access.next_key_seed(Name(self))? {
-            let value = access.next_value_seed(field.as_ref().map_or(&NOTHING, |(_, within)| within))?;
+        while let Some(field) = access.next_key_seed(Name(self.paths))? {
+            let paths = field.as_ref().map_or(&NOTHING, |(_, within)| within);
+            let value = access.next_value_seed(Pruner { paths, ..self })?;
             if let Some((name, _)) = field {
                 fields.retain(|(other, _)| *other != name);
                 fields.push((name, value));
