@@ -1,11 +1,14 @@
 //! The values of one input for the objects of one chunk, eight bytes each.
 //!
-//! A cell is a number, or else one of the NaNs, which JSON lacks: `tag u16 | place u32 | length u16`.
+//! A cell is a number, or else one of the NaNs, which JSON lacks: `tag u16 | place u32 | length u16`. Few cells have a mark beside them.
+//! Strings that repeat share their place, so such a cell is a code in the dictionary of its chunk.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use crate::Value;
 use crate::datum::{Datum, ROUNDED_MIN};
+use crate::input::{self, Input, Reading, Source};
 
 /// A larger value is not kept, so a query reads its object. Bytes.
 const STRING_BYTES_MAX: usize = 1024;
@@ -13,6 +16,11 @@ const PARSED_BYTES_MAX: usize = 4096;
 const _: () = assert!(STRING_BYTES_MAX <= u16::MAX as usize, "a cell has 16 bits for a length");
 /// The allocator's part of an allocation, bytes.
 const ALLOCATION_BYTES: usize = 16;
+
+/// The rows that are judged at a time, as the bits of one word.
+pub(crate) const WORD_ROWS: usize = u64::BITS as usize;
+/// A string is looked for in so many cells.
+const LOOKBACK_ROWS: usize = 16;
 
 const NUMBER_MAX: u16 = 0xFFF0;
 const ABSENT: u16 = 0xFFF1;
@@ -23,16 +31,30 @@ const TRUE: u16 = 0xFFF4;
 const STRING: u16 = 0xFFF5;
 /// At its place in `parsed`.
 const PARSED: u16 = 0xFFF6;
-const UNKNOWN: u16 = 0xFFF7;
-const BROKEN: u16 = 0xFFF8;
+const BROKEN: u16 = 0xFFF7;
+/// The value is too large for a cell, or its topics are so large that a query may exceed its limit.
+const UNKNOWN: u16 = 0xFFF8;
+
+/// The marks of a cell. Without any, the new record of a topic suffices to find the new cell.
+///
+/// The value comes from several topics.
+pub(super) const SHARED: u8 = 1;
+/// One of its topics is that of an alert.
+pub(super) const OF_ALERT: u8 = 2;
+/// It is a time or an existence, and comes from the value of a topic above its path.
+pub(super) const FROM_ABOVE: u8 = 4;
 
 /// See the module.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Cells {
     /// One cell for each row. The rows after the last cell are absent.
     cells: Vec<u64>,
+    /// The rows after the last have no marks.
+    marks: Vec<u8>,
     texts: String,
     parsed: Vec<Arc<Parsed>>,
+    /// The cells that were replaced since `texts` and `parsed` had no unused entries.
+    replaced_count: usize,
     pub has_unknown: bool,
 }
 
@@ -47,7 +69,7 @@ struct Parsed {
 
 impl Cells {
     #[inline]
-    fn cell(&self, row: usize) -> u64 {
+    pub fn cell(&self, row: usize) -> u64 {
         self.cells.get(row).copied().unwrap_or(tagged(ABSENT, 0, 0))
     }
 
@@ -80,12 +102,44 @@ impl Cells {
         }
     }
 
+    /// Of the [`WORD_ROWS`] rows from `first` on, those that pass `test` if they are numbers, and those that are numbers.
+    #[inline]
+    pub fn numbers(&self, first: usize, test: impl Fn(f64) -> bool) -> (u64, u64) {
+        let cells = self.cells.get(first..).unwrap_or_default();
+        let (mut passed, mut numbers) = ([0; WORD_ROWS], [0; WORD_ROWS]);
+        // One byte for each row lets the compiler use vectors.
+        for ((cell, passed), is_number) in cells.iter().zip(&mut passed).zip(&mut numbers) {
+            let number = f64::from_bits(*cell);
+            (*passed, *is_number) = (u8::from(test(number)), u8::from(!number.is_nan()));
+        }
+        (bits_of(&passed), bits_of(&numbers))
+    }
+
     pub fn spelled(&self, row: usize) -> Option<&Value> {
         self.parsed(self.cell(row))?.spelled.as_ref()
     }
 
     pub fn knows(&self, row: usize) -> bool {
         tag(self.cell(row)) != UNKNOWN
+    }
+
+    pub fn marks(&self, row: usize) -> u8 {
+        self.marks.get(row).copied().unwrap_or(0)
+    }
+
+    /// Calls `each` with the `rows` at which it differs from `other`. Both have only numbers.
+    pub fn for_each_difference(&self, other: &Self, rows: Range<usize>, mut each: impl FnMut(usize)) {
+        /// Most blocks are equal, and are compared as memory.
+        const BLOCK_ROWS: usize = 32;
+        for start in rows.clone().step_by(BLOCK_ROWS) {
+            let block = start..rows.end.min(start + BLOCK_ROWS);
+            let own = self.cells.get(block.clone());
+            if own.is_none() || own != other.cells.get(block.clone()) {
+                block
+                    .filter(|row| self.cell(*row) != other.cell(*row))
+                    .for_each(&mut each);
+            }
+        }
     }
 
     /// Whether `row` has the same value as `other_row` of `other`.
@@ -114,6 +168,17 @@ impl Cells {
         }
     }
 
+    /// Appends `input` of `source`.
+    pub fn push_input(&mut self, input: &Input, source: &input::Parsed<'_>) {
+        match input.reading {
+            Reading::Json => self.push(
+                source.json(input).as_deref().map_or(Datum::Absent, Datum::String),
+                || None,
+            ),
+            _ => self.push(source.get(input, 0), || source.spelled(input, 0)),
+        }
+    }
+
     /// Appends `row` of `other`.
     #[inline]
     pub fn push_from(&mut self, other: &Self, row: usize) {
@@ -124,6 +189,79 @@ impl Cells {
             UNKNOWN => self.push_tag(UNKNOWN),
             _ => self.cells.push(cell),
         }
+        self.mark_last(other.marks(row));
+    }
+
+    pub fn push_unknown(&mut self) {
+        self.push_tag(UNKNOWN);
+    }
+
+    #[inline]
+    pub fn mark_last(&mut self, marks: u8) {
+        if marks != 0 {
+            self.marks.resize(self.cells.len().saturating_sub(1), 0);
+            self.marks.push(marks);
+        }
+    }
+
+    /// Replaces the value in `row` by the only one in `new`.
+    pub fn set(&mut self, row: usize, new: &Self) {
+        if self.cells.len() <= row {
+            self.cells.reserve_exact(row + 1 - self.cells.len());
+            self.cells.resize(row + 1, tagged(ABSENT, 0, 0));
+        }
+        self.replaced_count += usize::from(matches!(tag(self.cell(row)), STRING | PARSED));
+        let mut cell = new.cell(0);
+        if tag(cell) == STRING {
+            self.texts.reserve_exact(new.texts.len());
+            cell = self.cell_of(new.text(cell));
+        } else if let Some(parsed) = new.parsed(cell) {
+            cell = tagged(PARSED, self.parsed.len(), 0);
+            self.parsed.push(Arc::clone(parsed));
+        }
+        self.has_unknown |= new.has_unknown;
+        if let Some(own) = self.cells.get_mut(row) {
+            *own = cell;
+        }
+        self.compact();
+    }
+
+    /// No cells, but the strings and values to which [its own](Self::push_own) refer. So many will be left out.
+    pub fn without_cells(&self, dropped_count: usize) -> Self {
+        let has_places = !self.texts.is_empty() || !self.parsed.is_empty();
+        Self {
+            cells: Vec::with_capacity(self.cells.len() + 1),
+            texts: self.texts.clone(),
+            parsed: self.parsed.clone(),
+            replaced_count: self.replaced_count + if has_places { dropped_count } else { 0 },
+            ..Self::default()
+        }
+    }
+
+    /// Appends `row` of the cells that it was [made from](Self::without_cells).
+    #[inline]
+    pub fn push_own(&mut self, origin: &Self, row: usize) {
+        let cell = origin.cell(row);
+        self.has_unknown |= tag(cell) == UNKNOWN;
+        self.cells.push(cell);
+        self.mark_last(origin.marks(row));
+    }
+
+    /// Drops the strings and values without a cell, if they may be many.
+    pub fn compact(&mut self) {
+        if self.replaced_count > self.cells.len() / 4 {
+            let mut compact = Self::default();
+            (0..self.cells.len()).for_each(|row| compact.push_from(self, row));
+            *self = compact.shrunk();
+        }
+    }
+
+    /// Makes it ready for other values.
+    pub fn clear(&mut self) {
+        self.cells.clear();
+        self.texts.clear();
+        self.parsed.clear();
+        self.has_unknown = false;
     }
 
     fn push_value<'a>(&mut self, value: &Value, spelled: impl FnOnce() -> Option<&'a Value>) {
@@ -152,8 +290,19 @@ impl Cells {
     }
 
     fn push_text(&mut self, text: &str) {
-        self.cells.push(tagged(STRING, self.texts.len(), text.len()));
-        self.texts.push_str(text);
+        let cell = self.cell_of(text);
+        self.cells.push(cell);
+    }
+
+    /// Stores `text`, unless one of the last cells has it.
+    fn cell_of(&mut self, text: &str) -> u64 {
+        let is_same =
+            |cell: &u64| usize::from(*cell as u16) == text.len() && tag(*cell) == STRING && self.text(*cell) == text;
+        let known = self.cells.iter().rev().take(LOOKBACK_ROWS).copied().find(is_same);
+        known.unwrap_or_else(|| {
+            self.texts.push_str(text);
+            tagged(STRING, self.texts.len() - text.len(), text.len())
+        })
     }
 
     fn push_parsed(&mut self, parsed: Arc<Parsed>) {
@@ -161,19 +310,36 @@ impl Cells {
         self.parsed.push(parsed);
     }
 
+    pub fn seal(self) -> Arc<Self> {
+        Arc::new(self.shrunk())
+    }
+
     /// Releases its spare memory. A path that no object has then takes none.
-    pub fn seal(mut self) -> Arc<Self> {
-        while self.cells.pop_if(|cell| tag(*cell) == ABSENT).is_some() {}
+    fn shrunk(mut self) -> Self {
+        while self.cells.len() > self.marks.len() && self.cells.pop_if(|cell| tag(*cell) == ABSENT).is_some() {}
+        self.marks.shrink_to_fit();
         self.cells.shrink_to_fit();
         self.texts.shrink_to_fit();
         self.parsed.shrink_to_fit();
-        Arc::new(self)
+        self
     }
 
     pub fn bytes(&self) -> usize {
         let parsed_bytes: usize = self.parsed.iter().map(|parsed| size_of::<usize>() + parsed.bytes).sum();
-        size_of::<Self>() + 3 * ALLOCATION_BYTES + size_of_val(&*self.cells) + self.texts.len() + parsed_bytes
+        let own_bytes = size_of_val(&*self.cells) + self.marks.len() + self.texts.len();
+        size_of::<Self>() + 3 * ALLOCATION_BYTES + own_bytes + parsed_bytes
     }
+}
+
+/// Each byte is 0 or 1, and becomes one bit.
+#[inline]
+fn bits_of(bytes: &[u8; WORD_ROWS]) -> u64 {
+    /// The product has the lowest bits of eight bytes in its highest byte.
+    const GATHER: u64 = 0x0102_0408_1020_4080;
+    let eights = bytes.as_chunks::<8>().0.iter().rev();
+    eights.fold(0, |bits, eight| {
+        bits << 8 | u64::from_le_bytes(*eight).wrapping_mul(GATHER) >> 56
+    })
 }
 
 const fn tagged(tag: u16, place: usize, length: usize) -> u64 {

@@ -12,19 +12,29 @@
 //! | file | concept |
 //! |---|---|
 //! | `cells` | one column of one chunk |
+//! | `codes` | results by the values of cells |
 //! | `roots` | the roots of one chunk |
 //! | `rows` | objects as a chunk of all columns |
 //! | `table` | all chunks, and their changes |
+//! | `patch` | the change that one record makes |
+//! | `view` | the columns of one reader, and the rows that differ between two tables |
 //! | `span` | the rows that match some filters |
 
 mod cells;
+mod codes;
+mod patch;
 mod roots;
 mod rows;
 mod span;
 mod table;
+mod view;
 
+pub(crate) use self::cells::WORD_ROWS;
+pub(crate) use self::codes::Codes;
+pub use self::patch::Written;
 pub use self::roots::compare as compare_roots;
 pub use self::rows::Rows;
 pub(crate) use self::span::Span;
-pub(crate) use self::table::Chunk;
 pub use self::table::Table;
+pub(crate) use self::view::Chunk;
+pub use self::view::{Position, Row, View};

@@ -8,14 +8,17 @@ use std::sync::Arc;
 pub(super) struct Roots {
     texts: String,
     ends: Vec<u32>,
-    /// The rows whose objects may exceed the limit of their size. The outcome then depends on the query, so they have no values.
-    pub large: Vec<usize>,
+    /// The rows whose objects have only topics of alerts.
+    of_alerts: Vec<usize>,
 }
 
 /// The order of keys, which compares level by level.
 pub fn compare(one: &str, other: &str) -> Ordering {
     let stored = |byte| if byte == b'/' { 0 } else { byte };
-    one.bytes().map(stored).cmp(other.bytes().map(stored))
+    match one.bytes().zip(other.bytes()).find(|(one, other)| one != other) {
+        Some((one, other)) => stored(one).cmp(&stored(other)),
+        None => one.len().cmp(&other.len()),
+    }
 }
 
 impl Roots {
@@ -35,8 +38,8 @@ impl Roots {
         self.get(self.len().saturating_sub(1))
     }
 
-    pub fn is_large(&self, row: usize) -> bool {
-        self.large.binary_search(&row).is_ok()
+    pub fn has_only_alerts(&self, row: usize) -> bool {
+        self.of_alerts.binary_search(&row).is_ok()
     }
 
     /// The number of rows that come first, and satisfy `precedes`.
@@ -53,9 +56,9 @@ impl Roots {
         low
     }
 
-    pub fn push(&mut self, root: &str, is_large: bool) {
-        if is_large {
-            self.large.push(self.len());
+    pub fn push(&mut self, root: &str, has_only_alerts: bool) {
+        if has_only_alerts {
+            self.of_alerts.push(self.len());
         }
         self.texts.push_str(root);
         self.ends.push(self.texts.len() as u32);
@@ -69,6 +72,6 @@ impl Roots {
     }
 
     pub fn bytes(&self) -> usize {
-        2 * size_of::<Self>() + self.texts.len() + size_of_val(&*self.ends) + size_of_val(&*self.large)
+        2 * size_of::<Self>() + self.texts.len() + size_of_val(&*self.ends) + size_of_val(&*self.of_alerts)
     }
 }

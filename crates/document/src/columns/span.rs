@@ -3,34 +3,41 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use super::cells::WORD_ROWS;
 use super::roots::compare;
-use super::table::{Chunk, Table};
+use super::table::Table;
+use super::view::Chunk;
 
 /// Some rows of one chunk.
 pub(crate) struct Span {
     pub chunk: usize,
-    rows: Range<usize>,
+    pub rows: Range<usize>,
     /// A root must match one of them; `None`: all do.
     filters: Option<Arc<[String]>>,
 }
 
 /// The rows that can match a filter, by chunk and row.
-struct Bounds<'a> {
-    rows: Range<(usize, usize)>,
+pub(super) struct Bounds<'a> {
+    pub rows: Range<(usize, usize)>,
     filter: &'a str,
     /// Whether all of them match.
     is_exact: bool,
 }
 
 impl Span {
+    /// Takes its next rows, at most [`WORD_ROWS`]. Returns the first, and those from there on that match, as bits.
     #[inline]
-    pub fn next_row(&mut self, chunk: &Chunk<'_>) -> Option<usize> {
-        match &self.filters {
-            None => self.rows.next(),
-            Some(filters) => {
-                (self.rows).find(|row| filters.iter().any(|filter| matches(filter, chunk.roots.get(*row))))
+    pub fn next_word(&mut self, chunk: &Chunk<'_>) -> Option<(usize, u64)> {
+        let (first, count) = (self.rows.start, self.rows.len().min(WORD_ROWS));
+        let mut bits = u64::MAX.checked_shr((WORD_ROWS - count) as u32)?;
+        self.rows.start += count;
+        if let Some(filters) = &self.filters {
+            for bit in 0..count {
+                let root = chunk.roots.get(first + bit);
+                bits ^= u64::from(!filters.iter().any(|filter| matches(filter, root))) << bit;
             }
         }
+        Some((first, bits))
     }
 }
 
@@ -70,21 +77,26 @@ impl Table {
         spans
     }
 
-    fn bounds<'a>(&self, filter: &'a str) -> Bounds<'a> {
+    pub(super) fn bounds<'a>(&self, filter: &'a str) -> Bounds<'a> {
         let prefix = Vec::from_iter(filter.split('/').take_while(|level| *level != "+"));
         let order = |root: &str| root.split('/').take(prefix.len()).cmp(prefix.iter().copied());
-        let first_from = |text| self.locate(|root| compare(root, text).is_lt());
-        let has_reserved = || first_from("$") != first_from("%");
         Bounds {
             rows: self.locate(|root| order(root).is_lt())..self.locate(|root| order(root).is_le()),
             filter,
-            is_exact: filter.split('/').skip(prefix.len()).all(|level| level == "+")
-                && !(prefix.is_empty() && has_reserved()),
+            is_exact: self.is_exact(filter),
         }
+    }
+
+    /// Whether all rows within the [`bounds`](Self::bounds) of `filter` match it.
+    pub(super) fn is_exact(&self, filter: &str) -> bool {
+        let first_from = |text| self.locate(|root| compare(root, text).is_lt());
+        let has_reserved = || first_from("$") != first_from("%");
+        (filter.split('/').skip_while(|level| *level != "+")).all(|level| level == "+")
+            && !(filter.starts_with('+') && has_reserved())
     }
 }
 
-fn matches(filter: &str, root: &str) -> bool {
+pub(super) fn matches(filter: &str, root: &str) -> bool {
     let mut levels = filter.split('/').zip(root.split('/'));
     // [MQTT-4.7.2-1]
     !(filter.starts_with('+') && root.starts_with('$'))

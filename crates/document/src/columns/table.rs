@@ -6,17 +6,25 @@ use std::sync::Arc;
 
 use super::cells::Cells;
 use super::roots::{Roots, compare};
-use super::rows::{CHUNK_ROWS, Rows};
-use crate::datum::Datum;
-use crate::input::Source;
-use crate::{Input, Value};
+use super::rows::{CHUNK_ROWS, Layout, Rows};
+use crate::Input;
+use crate::input::Reading;
+use crate::path::SingularPath;
+
+/// The column that each table has. Two rows with the same root and revision have the same object.
+pub(super) static REVISION: Input = Input {
+    reading: Reading::Revision,
+    path: SingularPath::Topic,
+};
 
 /// See the module. Cheap to clone.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub struct Table {
     /// Invariant: no chunk is empty, and each column has the same chunks.
     pub(super) roots: Chunks<Roots>,
-    columns: BTreeMap<Input, Chunks<Cells>>,
+    pub(super) columns: BTreeMap<Input, Chunks<Cells>>,
+    /// Invariant: it has the keys of `columns`.
+    pub(super) layout: Arc<Layout>,
     row_count: usize,
 }
 
@@ -30,19 +38,6 @@ pub(super) struct Chunks<T> {
 enum Pick {
     Old(usize),
     New(usize),
-}
-
-/// The columns of one chunk, in the order of the inputs of a query.
-pub(crate) struct Chunk<'a> {
-    pub(super) roots: &'a Roots,
-    columns: Vec<&'a Cells>,
-    knows_all: bool,
-}
-
-/// One object of a [`Chunk`].
-pub(crate) struct Row<'c, 'a> {
-    chunk: &'c Chunk<'a>,
-    row: usize,
 }
 
 impl<T> Default for Chunks<T> {
@@ -72,26 +67,44 @@ impl<T: Default> Chunks<T> {
     }
 
     /// An empty one after the last.
-    fn get(&self, place: usize) -> Arc<T> {
+    pub fn get(&self, place: usize) -> Arc<T> {
         self.all.get(place).cloned().unwrap_or_default()
+    }
+
+    /// Changes one chunk, which is copied first if another table has it.
+    pub fn change(&mut self, place: usize, bytes: fn(&T) -> usize, change: impl FnOnce(&mut T))
+    where
+        T: Clone,
+    {
+        if let Some(chunk) = Arc::make_mut(&mut self.all).get_mut(place) {
+            self.bytes -= bytes(chunk);
+            change(Arc::make_mut(chunk));
+            self.bytes += bytes(chunk);
+        }
     }
 }
 
 impl Table {
     /// No objects, with these columns.
     pub fn new<'a>(inputs: impl IntoIterator<Item = &'a Input>) -> Self {
+        let inputs = inputs.into_iter().chain([&REVISION]);
+        let columns = BTreeMap::from_iter(inputs.map(|input| (input.clone(), Chunks::default())));
         Self {
-            columns: inputs
-                .into_iter()
-                .map(|input| (input.clone(), Chunks::default()))
-                .collect(),
-            ..Self::default()
+            roots: Chunks::default(),
+            layout: Layout::of(columns.keys()),
+            columns,
+            row_count: 0,
         }
     }
 
     /// The inputs that have a column.
     pub fn inputs(&self) -> impl Iterator<Item = &Input> {
-        self.columns.keys()
+        self.columns.keys().filter(|input| **input != REVISION)
+    }
+
+    /// No rows, of its columns, for objects as they are at `revision`.
+    pub fn new_rows(&self, revision: u64) -> Rows {
+        Rows::new(&self.layout, revision)
     }
 
     /// The number of objects.
@@ -101,12 +114,14 @@ impl Table {
 
     /// The memory of the column of `input`, if it has that. Without an input, that of the roots.
     pub fn bytes_of(&self, input: Option<&Input>) -> Option<usize> {
-        input.map_or(Some(self.roots.bytes), |input| Some(self.columns.get(input)?.bytes))
+        let column = self.columns.get(input.unwrap_or(&REVISION))?;
+        Some(column.bytes + if input.is_none() { self.roots.bytes } else { 0 })
     }
 
     /// Drops the columns that are not `wanted`.
     pub fn retain(&mut self, wanted: impl Fn(&Input) -> bool) {
-        self.columns.retain(|input, _| wanted(input));
+        self.columns.retain(|input, _| *input == REVISION || wanted(input));
+        self.layout = Layout::of(self.columns.keys());
     }
 
     /// Adds `rows` as one chunk. They have all its columns, follow its objects, and all exist.
@@ -114,11 +129,12 @@ impl Table {
         let end = self.roots.all.len()..self.roots.all.len();
         if rows.roots.len() > 0 {
             for (input, column) in &mut self.columns {
-                column.splice(
-                    end.clone(),
-                    [rows.columns.remove(input).unwrap_or_default().seal()],
-                    Cells::bytes,
-                );
+                let cells = rows
+                    .layout
+                    .place_of(input)
+                    .and_then(|place| rows.columns.get_mut(place));
+                let cells = cells.map(std::mem::take).unwrap_or_default();
+                column.splice(end.clone(), [cells.seal()], Cells::bytes);
             }
             self.row_count += rows.roots.len();
             self.roots.splice(end, [rows.roots.seal()], Roots::bytes);
@@ -189,7 +205,8 @@ impl Table {
             if has_existed {
                 replaced.push((at, row));
             }
-            has_same_roots &= has_existed == exists && (!exists || old.is_large(at) == changes.roots.is_large(row));
+            has_same_roots &=
+                has_existed == exists && (!exists || old.has_only_alerts(at) == changes.roots.has_only_alerts(row));
         }
         picks.extend((next..old.len()).map(Pick::Old));
         // A chunk beyond twice its first size is divided evenly. One without rows has no piece, and disappears.
@@ -198,17 +215,22 @@ impl Table {
         let pieces = || picks.chunks(piece_rows);
         let places = place..self.roots.all.len().min(place + 1);
         for (input, column) in &mut self.columns {
-            let Some(new) = changes.columns.get(input) else {
+            let Some(new) = changes.column(input) else {
                 continue;
             };
             let old = column.get(place);
             // Unchanged cells stay shared with the earlier tables.
-            if !has_same_roots || !replaced.iter().all(|(at, row)| old.equals(*at, new, *row)) {
+            let is_same = |(at, row): &(usize, usize)| old.equals(*at, new, *row) && old.marks(*at) == new.marks(*row);
+            if !has_same_roots || !replaced.iter().all(is_same) {
                 let piece = |picks: &[Pick]| {
-                    let mut cells = Cells::default();
-                    for (origin, row) in picks.iter().map(|pick| pick.of(&*old, new)) {
-                        cells.push_from(origin, row);
+                    let mut cells = old.without_cells(replaced.len() + (piece_count - 1) * CHUNK_ROWS);
+                    for pick in picks {
+                        match *pick {
+                            Pick::Old(row) => cells.push_own(&old, row),
+                            Pick::New(row) => cells.push_from(new, row),
+                        }
                     }
+                    cells.compact();
                     cells.seal()
                 };
                 column.splice(places.clone(), pieces().map(piece), Cells::bytes);
@@ -218,7 +240,7 @@ impl Table {
             let piece = |picks: &[Pick]| {
                 let mut roots = Roots::default();
                 for (origin, row) in picks.iter().map(|pick| pick.of(&*old, &changes.roots)) {
-                    roots.push(origin.get(row), origin.is_large(row));
+                    roots.push(origin.get(row), origin.has_only_alerts(row));
                 }
                 roots.seal()
             };
@@ -233,7 +255,7 @@ impl Table {
             self.row_count, other.row_count,
             "tables of one revision have the same objects"
         );
-        for (input, column) in &other.columns {
+        for (input, column) in other.columns.iter().filter(|(input, _)| **input != REVISION) {
             let chunks = column.all.iter().zip(other.roots.all.iter());
             let mut rows = chunks.flat_map(|(cells, roots)| (0..roots.len()).map(move |row| (cells, row)));
             let pieces = self.roots.all.iter().map(|roots| {
@@ -247,14 +269,7 @@ impl Table {
             joined.splice(0..0, pieces, Cells::bytes);
             self.columns.insert(input.clone(), joined);
         }
-        // An object that has become small again is large until it is read, so the tables may disagree.
-        for roots in other.roots.all.iter().filter(|roots| !roots.large.is_empty()) {
-            let mut large = Rows::new(self.inputs());
-            for row in &roots.large {
-                large.push_large(roots.get(*row));
-            }
-            self.update(&large);
-        }
+        self.layout = Layout::of(self.columns.keys());
         self.assert_invariants();
     }
 
@@ -270,18 +285,10 @@ impl Table {
         )
     }
 
-    /// `None` if it lacks one of the `inputs`.
-    pub(crate) fn chunk(&self, place: usize, inputs: &[Input]) -> Option<Chunk<'_>> {
-        let roots = self.roots.all.get(place)?;
-        let columns = inputs
-            .iter()
-            .map(|input| Some(&**self.columns.get(input)?.all.get(place)?));
-        let columns: Vec<&Cells> = columns.collect::<Option<_>>()?;
-        Some(Chunk {
-            knows_all: roots.large.is_empty() && columns.iter().all(|cells| !cells.has_unknown),
-            roots,
-            columns,
-        })
+    /// The chunk and the row of the object at `root`.
+    pub(crate) fn position_of(&self, root: &str) -> Option<(usize, usize)> {
+        let (place, row) = self.locate(|other| compare(other, root).is_lt());
+        (self.roots.all.get(place)?.get(row) == root).then_some((place, row))
     }
 }
 
@@ -291,42 +298,5 @@ impl Pick {
             Self::Old(row) => (old, row),
             Self::New(row) => (new, row),
         }
-    }
-}
-
-impl<'a> Chunk<'a> {
-    /// Whether it has all inputs of the object in `row`.
-    #[inline]
-    pub fn knows(&self, row: usize) -> bool {
-        self.knows_all || !self.roots.is_large(row) && self.columns.iter().all(|cells| cells.knows(row))
-    }
-
-    #[inline]
-    pub fn value(&self, column: usize, row: usize) -> Datum<'a> {
-        self.columns.get(column).map_or(Datum::Absent, |cells| cells.get(row))
-    }
-
-    pub const fn row(&self, row: usize) -> Row<'_, 'a> {
-        Row { chunk: self, row }
-    }
-}
-
-impl<'a> Source<'a> for Row<'_, 'a> {
-    fn is_object(&self) -> bool {
-        true
-    }
-
-    #[inline]
-    fn topic(&self) -> &'a str {
-        self.chunk.roots.get(self.row)
-    }
-
-    #[inline]
-    fn get(&self, _: &Input, column: usize) -> Datum<'a> {
-        self.chunk.value(column, self.row)
-    }
-
-    fn spelled(&self, _: &Input, column: usize) -> Option<&'a Value> {
-        self.chunk.columns.get(column)?.spelled(self.row)
     }
 }

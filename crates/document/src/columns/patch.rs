@@ -1,0 +1,107 @@
+//! Replaces the cells of an object from the new record of one topic, without the other topics.
+//!
+//! That is possible for a value that comes from this topic alone, and for a time that the record advances.
+
+use std::sync::Arc;
+
+use banyan_core::planted::{Bug, planted};
+
+use super::cells::{Cells, FROM_ABOVE};
+use super::table::Table;
+use crate::datum::Datum;
+use crate::input::Reading;
+use crate::reach::INPUT_BYTES;
+use crate::{Folded, Input, Need, Object, Part};
+
+/// The latest write of one topic.
+#[derive(Clone, Copy)]
+pub struct Written<'a> {
+    /// The root of its object.
+    pub root: &'a str,
+    /// The topic and its record.
+    pub part: Part<'a>,
+    /// Whether the table may be from a time before the topic existed.
+    pub is_created: bool,
+}
+
+/// What a write does to one cell.
+enum Effect {
+    None,
+    /// The record alone gives the new value.
+    Replaces,
+    MakesUnknown,
+}
+
+impl Table {
+    /// Brings the object of `written` to `revision`, as far as that topic goes. Returns `false` if the object must be
+    /// [read again](Self::update), whatever this has changed of it.
+    pub fn patch(&mut self, written: Written<'_>, revision: u64) -> bool {
+        let Written { root, part, .. } = written;
+        let Some((place, row)) = self.position_of(root) else {
+            return false;
+        };
+        if part.is_alert || self.roots.get(place).has_only_alerts(row) {
+            return false;
+        }
+        let layout = Arc::clone(&self.layout);
+        let is_needed = layout.reach.need(root.len(), part.fields.topic) != Need::Nothing;
+        let mut folded = None::<Folded>;
+        let mut new = Cells::default();
+        for ((input, reach), column) in layout.inputs.iter().zip(self.columns.values_mut()) {
+            let Some(cells) = column.all.get(place) else {
+                return false;
+            };
+            new.clear();
+            if input.reading == Reading::Revision {
+                new.push(Datum::Number(revision as f64), || None);
+            } else if is_needed {
+                match effect(written, input, reach.need(root.len(), part.fields.topic), (cells, row)) {
+                    None => return false,
+                    Some(Effect::None) => continue,
+                    Some(Effect::MakesUnknown) => new.push_unknown(),
+                    Some(Effect::Replaces) => {
+                        if folded.is_none() {
+                            folded = Object::new(root, &[part]).map(|object| object.parse_alone(&layout.reach));
+                        }
+                        let Some(folded) = &folded else { return false };
+                        folded.with_source(|source| new.push_input(input, source));
+                    }
+                }
+            } else {
+                continue;
+            }
+            if !cells.equals(row, &new, 0) {
+                column.change(place, Cells::bytes, |cells| cells.set(row, &new));
+            }
+        }
+        true
+    }
+}
+
+/// `None` if that depends on the other topics.
+fn effect(written: Written<'_>, input: &Input, need: Need, (cells, row): (&Cells, usize)) -> Option<Effect> {
+    let Written { part, is_created, .. } = written;
+    match (
+        need,
+        if planted(Bug::PatchedSharedCell) {
+            0
+        } else {
+            cells.marks(row)
+        },
+    ) {
+        (Need::Nothing, _) => Some(Effect::None),
+        (Need::Value, 0 | FROM_ABOVE) if !is_created => Some(match part.bytes > INPUT_BYTES {
+            true => Effect::MakesUnknown,
+            false => Effect::Replaces,
+        }),
+        (Need::Time(_), 0) if input.is_time() => match cells.get(row) {
+            Datum::Number(newest_us) if newest_us > part.fields.timestamp_us as f64 => None,
+            _ => Some(Effect::Replaces),
+        },
+        (Need::Time(bytes), 0) => Some(match input.reading {
+            Reading::HoldsDate if bytes != part.fields.topic.len() => Effect::None,
+            _ => Effect::Replaces,
+        }),
+        _ => None,
+    }
+}
