@@ -8,5 +8,5 @@
 mod rule;
 mod transition;
 
-pub use self::rule::{Judgement, Parser, Rule};
+pub use self::rule::{Judgement, Loss, Moment, Rule};
 pub use self::transition::{Verdict, Wait, next_state};

@@ -2,14 +2,18 @@
 
 use banyan_api::alert::VALUES_BYTES_MAX;
 use banyan_api::timestamp::format_utc_seconds;
+use banyan_core::command::{AlertState, Causes};
+use banyan_core::keyspace::job::lapse::Lapse;
+use banyan_core::limits::TIMESTAMP_AHEAD_MAX_US;
 
 use super::Verdict;
-use crate::condition::{Binding, Findings, Scope};
+use crate::columns::Row;
+use crate::condition::{Binding, Findings, PathSet, Scope, Truth, Watched};
+use crate::datum::{Datum, Kind};
 use crate::document::alone_if_large;
-use crate::input::{Parsed, Reading, Source};
-use crate::pruning::Paths;
+use crate::input::{Reading, Source};
 use crate::query::{Goal, Query, Selection};
-use crate::{Children, Condition, Fit, Folded, Input, Object, Parameters};
+use crate::{Condition, Fit, Folded, Input, Object, Parameters, Reach};
 
 /// See the module.
 pub struct Rule {
@@ -18,49 +22,50 @@ pub struct Rule {
     clears: Option<(Condition, Binding)>,
     /// The inputs of both conditions.
     inputs: Vec<Input>,
+    /// For each input, its path among those of `where`, if it is one of them.
+    bits: Vec<PathSet>,
+    /// The hash of each of those paths.
+    hashes: Vec<u32>,
     /// Selects the values; `None` if the alert has none.
     values: Option<Query>,
     copied_paths: Vec<Vec<String>>,
 }
 
-/// A verdict, which is never [`Expired`](Verdict::Expired): only the caller can find the cause of a missing value.
+/// The time of a judgement.
+#[derive(Clone, Copy)]
+pub struct Moment<'a> {
+    /// Log time, microseconds.
+    pub now_us: u64,
+    /// Unless an alert is raised already, `where` must also hold if these are no part of an age.
+    pub lapses: &'a [Lapse],
+}
+
+/// Why a path has no value.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Loss {
+    /// A client has deleted a topic that can have had it.
+    Deleted,
+    /// Such a topic has expired.
+    Expired,
+    /// No deletion is known.
+    Unexplained,
+}
+
+/// The finding of a rule about one object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Judgement {
     /// The verdict.
     pub verdict: Verdict,
+    /// The values that have made `where` true since the alert began, and that no client has deleted.
+    pub causes: Option<Causes>,
     /// Whether a query would count the object as mismatched.
     pub is_mismatched: bool,
     /// The clock alone changes nothing before this time, microseconds; `None`: never.
     pub review_at_us: Option<u64>,
 }
 
-/// Parses an object once for several rules.
-pub struct Parser {
-    children: Children,
-    paths: Paths,
-}
-
-impl Parser {
-    /// Parses what the conditions of `rules` read.
-    pub fn of<'a>(rules: impl Iterator<Item = &'a Rule>) -> Self {
-        let inputs = Vec::from_iter(rules.flat_map(|rule| &rule.inputs));
-        Self {
-            children: Children::of(inputs.iter().copied()),
-            paths: Paths::of(inputs),
-        }
-    }
-
-    /// The children that it reads.
-    pub const fn children(&self) -> &Children {
-        &self.children
-    }
-
-    /// Parses those children of `object`.
-    pub fn parse(&self, object: Object<'_>) -> Folded {
-        let _alone = alone_if_large(object.bytes());
-        object.parse_pruned(&self.children, &self.paths)
-    }
-}
+/// An object without topics.
+struct Gone<'a>(&'a str);
 
 impl Rule {
     /// # Errors
@@ -70,12 +75,16 @@ impl Rule {
         let mut selection = Selection::default();
         let none = Parameters::default();
         let without_parameters = |setting| format!("{setting}: an alert has no parameters; write the value itself");
-        let mut bind = |condition: Condition, setting| match condition.bind(&none, &mut inputs) {
+        let bind = |condition: Condition, setting, inputs: &mut _| match condition.bind(&none, inputs) {
             Ok(binding) => Ok((condition, binding)),
             Err(_) => Err(without_parameters(setting)),
         };
-        let raises = bind(raises, "where")?;
-        let clears = clears.map(|until| bind(until, "until")).transpose()?;
+        let raises = bind(raises, "where", &mut inputs)?;
+        let mut keys = Vec::from_iter(inputs.iter().map(Input::key));
+        keys.sort_unstable();
+        keys.dedup();
+        let clears = clears.map(|until| bind(until, "until", &mut inputs)).transpose()?;
+        let bit_of = |input: &Input| 1_u64.checked_shl(keys.binary_search(&input.key()).ok()? as u32);
         for text in select {
             selection.add(text).map_err(|advice| format!("select: {advice}"))?;
         }
@@ -94,46 +103,209 @@ impl Rule {
         Ok(Self {
             raises,
             clears,
+            bits: inputs.iter().map(|input| bit_of(input).unwrap_or(0)).collect(),
+            hashes: keys.iter().map(|key| *key as u32).collect(),
             inputs,
             values: (!select.is_empty()).then_some(values?),
             copied_paths,
         })
     }
 
-    /// Judges `object`, which has all inputs of this rule, at `now_us`.
+    /// The inputs of its conditions.
+    pub fn inputs(&self) -> &[Input] {
+        &self.inputs
+    }
+
+    /// Judges the object at `root`, which has the inputs of this rule, or no topics. `loss` explains a missing path, given by its names.
     ///
-    /// Unless the alert `is_raised`, `where` must also hold if each age counts from `ages_from_us` at the earliest.
-    pub fn judge(&self, object: &Folded, is_raised: bool, now_us: u64, ages_from_us: u64) -> Judgement {
-        object.with_source(|source| {
-            let findings = Findings::default();
-            let is_met = |bound, ages_from_us| is_met(bound, source, &findings, [ages_from_us, now_us]);
-            let verdict = match &self.clears {
-                _ if object.fit == Fit::Nothing => Verdict::Doubt,
-                _ if is_met(&self.raises, 0)
-                    && (is_raised || !self.raises.0.has_age() || is_met(&self.raises, ages_from_us)) =>
-                {
-                    Verdict::Holds
-                }
-                Some(until) if is_raised && !is_met(until, 0) => Verdict::Lingers,
-                _ => Verdict::Ends,
+    /// # Errors
+    /// Those of `loss`.
+    pub fn judge<E>(
+        &self,
+        (root, object): (&str, Option<&Folded>),
+        state: Option<AlertState>,
+        moment: Moment<'_>,
+        loss: impl FnMut(&[&str]) -> Result<Loss, E>,
+    ) -> Result<Judgement, E> {
+        match object {
+            Some(object) if object.fit == Fit::Nothing => Ok(Judgement {
+                verdict: Verdict::Unknown,
+                causes: state.and_then(|state| state.causes),
+                is_mismatched: true,
+                review_at_us: None,
+            }),
+            Some(object) => object.with_source(|source| self.judge_source((source, true), state, moment, loss)),
+            None => self.judge_source((&Gone(root), false), state, moment, loss),
+        }
+    }
+
+    /// As [`judge`](Self::judge), for a `row` with the columns of its inputs. `None` if those do not suffice.
+    pub fn judge_row<'a>(
+        &'a self,
+        row: Row<'_, 'a>,
+        state: Option<AlertState>,
+        moment: Moment<'_>,
+    ) -> Option<Judgement> {
+        let judged = || self.judge_source((&row, true), state, moment, |_| Err(())).ok();
+        self.can_read(row, moment).then(judged)?
+    }
+
+    /// Whether a change from `before` to `after` can alter neither the verdict about the object, whatever its state, nor its causes.
+    /// If so, returns when the clock may, unless that is as before.
+    pub fn is_unaffected<'a>(&'a self, [before, after]: [Row<'_, 'a>; 2], moment: Moment<'_>) -> Option<Option<u64>> {
+        if !self.can_read(after, moment) || !self.can_read(before, moment) {
+            return None;
+        }
+        if before.equals(after, 0..self.inputs.len()) {
+            return Some(None);
+        }
+        let (unused, findings) = (&Findings::default(), &Findings::default());
+        let is_alike = |(condition, binding): &'a (Condition, Binding), lapses| {
+            let scope = |source, findings| Scope {
+                source,
+                binding,
+                now_us: moment.now_us,
+                lapses,
+                findings,
             };
-            Judgement {
-                // Whatever a query with the same condition finds is raised.
-                verdict: match verdict != Verdict::Holds && findings.has_unreadable() {
-                    true => Verdict::Doubt,
-                    false => verdict,
-                },
-                is_mismatched: findings.mismatch.get().is_some(),
-                review_at_us: findings.review_at_us.get(),
+            // Only the ages that the evaluation reaches need a review.
+            if condition.has_age() {
+                condition.is_met_in(&scope(&after, findings));
             }
+            condition.is_alike([&scope(&before, unused), &scope(&after, unused)], &self.bits)
+        };
+        let are_alike = std::iter::once(&self.raises)
+            .chain(&self.clears)
+            .all(|bound| is_alike(bound, &[]))
+            && (!self.has_lapses(moment) || is_alike(&self.raises, moment.lapses));
+        are_alike.then(|| findings.review_at_us.get())
+    }
+
+    /// A timestamp in the future may be from before the cluster's time was set back. Only its record shows that.
+    fn can_read(&self, row: Row<'_, '_>, moment: Moment<'_>) -> bool {
+        let latest_us = moment.now_us + 2 * TIMESTAMP_AHEAD_MAX_US;
+        let is_ahead = |(column, input): (usize, &Input)| {
+            input.is_time() && matches!(row.get(input, column), Datum::Number(time_us) if time_us > latest_us as f64)
+        };
+        row.knows_without_alerts(0..self.inputs.len())
+            && !(self.has_lapses(moment) && self.inputs.iter().enumerate().any(is_ahead))
+    }
+
+    fn has_lapses(&self, moment: Moment<'_>) -> bool {
+        !moment.lapses.is_empty() && self.raises.0.has_age()
+    }
+
+    fn judge_source<'a, E>(
+        &'a self,
+        (source, exists): (&impl Source<'a>, bool),
+        state: Option<AlertState>,
+        moment: Moment<'_>,
+        loss: impl FnMut(&[&str]) -> Result<Loss, E>,
+    ) -> Result<Judgement, E> {
+        let findings = &Findings::default();
+        let scope = |binding, lapses| Scope {
+            source,
+            binding,
+            now_us: moment.now_us,
+            lapses,
+            findings,
+        };
+        let (raises, of_raises) = (&self.raises.0, scope(&self.raises.1, &[]));
+        let is_raised = state.is_some_and(|state| state.is_raised);
+        // Whatever a query with the same condition finds is raised.
+        let holds = exists
+            && raises.is_met_in(&of_raises)
+            && (is_raised || !self.has_lapses(moment) || raises.is_met_in(&scope(&self.raises.1, moment.lapses)));
+        let mut causes = state.and_then(|state| state.causes).map(|causes| self.paths_of(causes));
+        let has_doubt = !holds && findings.has_unreadable();
+        let (watched, deleted) = match state {
+            Some(state) => self.watched((source, has_doubt), causes, state.is_unknown, loss)?,
+            None => Default::default(),
+        };
+        let verdict = if holds {
+            *causes.get_or_insert(0) |= raises.weigh(&of_raises, &self.bits, Watched::default()).paths;
+            Verdict::Holds
+        } else if state.is_none() || !exists && !is_raised {
+            Verdict::Ends
+        } else {
+            let until = self.clears.as_ref().filter(|_| is_raised && exists && deleted == 0);
+            let weigh_until = |(until, binding): &'a (Condition, Binding)| {
+                let scope = scope(binding, &[]);
+                // This notes a value of another type.
+                until.is_met_in(&scope);
+                until.weigh(&scope, &self.bits, watched).truth
+            };
+            match raises.weigh(&of_raises, &self.bits, watched).truth {
+                Truth::Unknown => Verdict::Unknown,
+                // No query finds it, but its last value has expired.
+                Truth::True if !exists && watched.if_missing != 0 => Verdict::Unknown,
+                _ => match until.map_or(Truth::True, weigh_until) {
+                    Truth::True => Verdict::Ends,
+                    Truth::Unknown => Verdict::Unknown,
+                    Truth::False => Verdict::Lingers,
+                },
+            }
+        };
+        Ok(Judgement {
+            verdict,
+            causes: causes.map(|paths| self.causes_of(paths & !deleted)),
+            is_mismatched: findings.mismatch.get().is_some(),
+            review_at_us: findings.review_at_us.get(),
         })
     }
 
-    /// The paths that it reads and `object` lacks, or `only_ages` among them. Each consists of the names before its first index.
-    pub fn missing_paths(&self, object: &Folded, only_ages: bool) -> Vec<Vec<&str>> {
+    fn paths_of(&self, causes: Causes) -> PathSet {
+        let bits = (0..PathSet::BITS).zip(&self.hashes);
+        bits.fold(0, |paths, (bit, hash)| {
+            paths | PathSet::from(causes.hashes().contains(hash)) << bit
+        })
+    }
+
+    fn causes_of(&self, paths: PathSet) -> Causes {
+        let bits = (0..PathSet::BITS).zip(&self.hashes);
+        bits.filter(|(bit, _)| paths >> bit & 1 == 1)
+            .map(|(_, hash)| *hash)
+            .collect()
+    }
+
+    /// The paths whose loss keeps an alert, and those among its `causes` that a client has deleted.
+    ///
+    /// A state from below feature level 8 has no causes. Each value then counts that is unreadable, or known to have expired.
+    fn watched<'a, E>(
+        &self,
+        (source, has_doubt): (&impl Source<'a>, bool),
+        causes: Option<PathSet>,
+        was_unknown: bool,
+        mut loss: impl FnMut(&[&str]) -> Result<Loss, E>,
+    ) -> Result<(Watched, PathSet), E> {
+        let candidates = causes.unwrap_or(PathSet::MAX);
+        let (mut expired, mut deleted) = (0, 0);
+        for (column, (input, bit)) in self.inputs.iter().zip(&self.bits).enumerate() {
+            let is_lost = || match source.get(input, column) {
+                Datum::Absent => input.reading != Reading::HoldsDate,
+                // A topic that has lost its own value stands for its children.
+                value => has_doubt && value.kind() == Some(Kind::Object),
+            };
+            if bit & candidates != 0 && is_lost() {
+                match loss(&input.names().unwrap_or_default())? {
+                    Loss::Deleted => deleted |= bit,
+                    Loss::Expired => expired |= bit,
+                    Loss::Unexplained if was_unknown && input.is_time() => expired |= bit,
+                    Loss::Unexplained => {}
+                }
+            }
+        }
+        let watched = Watched {
+            if_missing: causes.map_or(expired, |causes| causes & !deleted),
+            if_unreadable: candidates & !deleted,
+        };
+        Ok((watched, deleted))
+    }
+
+    /// The paths that it reads and `object` lacks. Each consists of the names before its first index.
+    pub fn missing_paths(&self, object: &Folded) -> Vec<Vec<&str>> {
         let is_missing = |input: &&Input| {
-            (input.reading == Reading::Time || !only_ages && input.reading != Reading::HoldsDate)
-                && object.with_source(|source| source.get(input, 0).is_absent())
+            input.reading != Reading::HoldsDate && object.with_source(|source| source.get(input, 0).is_absent())
         };
         self.inputs.iter().filter(is_missing).filter_map(Input::names).collect()
     }
@@ -149,8 +321,8 @@ impl Rule {
         &self.copied_paths
     }
 
-    /// The children that [`payload`](Self::payload) needs; `None` if it needs no object.
-    pub fn selected(&self) -> Option<&Children> {
+    /// What [`payload`](Self::payload) reads; `None` if it needs no object.
+    pub fn selected(&self) -> Option<&Reach> {
         self.values.as_ref().map(Query::returned)
     }
 
@@ -170,17 +342,20 @@ impl Rule {
     }
 }
 
-fn is_met<'a>(
-    (condition, binding): &'a (Condition, Binding),
-    source: &Parsed<'a>,
-    findings: &Findings<'a>,
-    [ages_from_us, now_us]: [u64; 2],
-) -> bool {
-    condition.is_met_in(&Scope {
-        source,
-        binding,
-        now_us,
-        ages_from_us,
-        findings,
-    })
+impl<'a> Source<'a> for Gone<'a> {
+    fn is_object(&self) -> bool {
+        true
+    }
+
+    fn topic(&self) -> &'a str {
+        self.0
+    }
+
+    fn get(&self, _: &Input, _: usize) -> Datum<'a> {
+        Datum::Absent
+    }
+
+    fn spelled(&self, _: &Input, _: usize) -> Option<&'a crate::Value> {
+        None
+    }
 }

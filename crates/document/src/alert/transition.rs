@@ -6,7 +6,7 @@
 //!   └──────────────────┴──────────────────────────────────────┘
 //! ```
 
-use banyan_core::command::AlertState;
+use banyan_core::command::{AlertState, Causes};
 use banyan_core::limits::OUTAGE_MIN_US;
 
 /// A state that begins further in the future than this is from before a reset of the cluster's time, microseconds.
@@ -21,10 +21,8 @@ pub enum Verdict {
     Lingers,
     /// `where` does not hold and `until` does, or the object does not exist.
     Ends,
-    /// `where` does not hold, but it reads the age of a value that has expired.
-    Expired,
-    /// The object cannot be judged.
-    Doubt,
+    /// The object cannot be judged, because a value that has raised the alert is missing or unreadable.
+    Unknown,
 }
 
 /// The times that decide when a pending object is raised, microseconds.
@@ -46,28 +44,31 @@ impl Wait {
     }
 }
 
-/// The state of an object after `verdict` at `now_us`.
-pub fn next_state(state: Option<AlertState>, verdict: Verdict, now_us: u64, wait: Wait) -> Option<AlertState> {
+/// The state of an object after `verdict` at `now_us`. `causes` replace the former ones.
+pub fn next_state(
+    state: Option<AlertState>,
+    (verdict, causes): (Verdict, Option<Causes>),
+    now_us: u64,
+    wait: Wait,
+) -> Option<AlertState> {
     let state = state
         .filter(|state| state.is_raised || (wait.pending_from_us..=now_us + CLOCK_SLACK_US).contains(&state.since_us));
-    let begun = AlertState {
-        since_us: now_us,
-        is_raised: false,
-        has_expired: false,
-    };
-    let with_expiry = |has_expired| move |state| AlertState { has_expired, ..state };
-    match verdict {
+    let state = match verdict {
         Verdict::Holds => {
-            let state = state.unwrap_or(begun);
-            Some(AlertState {
-                is_raised: wait.due_us(state).is_none_or(|due_us| due_us <= now_us),
-                has_expired: false,
-                ..state
-            })
+            let state = state.unwrap_or_else(|| AlertState {
+                since_us: now_us,
+                ..AlertState::default()
+            });
+            let is_raised = wait.due_us(state).is_none_or(|due_us| due_us <= now_us);
+            AlertState { is_raised, ..state }
         }
-        Verdict::Lingers => state.filter(|state| state.is_raised).map(with_expiry(false)),
-        Verdict::Ends => None,
-        Verdict::Expired => state.map(with_expiry(true)),
-        Verdict::Doubt => state,
-    }
+        Verdict::Lingers => state.filter(|state| state.is_raised)?,
+        Verdict::Ends => return None,
+        Verdict::Unknown => state?,
+    };
+    Some(AlertState {
+        is_unknown: verdict == Verdict::Unknown,
+        causes,
+        ..state
+    })
 }

@@ -25,7 +25,7 @@ pub(super) struct Comparison {
 }
 
 #[derive(Clone, Copy)]
-pub(super) enum Operator {
+pub(crate) enum Operator {
     Equal,
     NotEqual,
     Less,
@@ -35,10 +35,10 @@ pub(super) enum Operator {
 }
 
 /// The comparison of one column with a constant.
-pub(crate) struct Bound<'a> {
+pub(super) struct Bound<'a> {
     pub column: usize,
-    operator: Operator,
-    constant: Datum<'a>,
+    pub operator: Operator,
+    pub constant: Datum<'a>,
 }
 
 impl Bound<'_> {
@@ -77,6 +77,15 @@ impl Comparison {
         }
     }
 
+    pub const fn operands(&self) -> [&Operand; 2] {
+        [&self.left, &self.right]
+    }
+
+    /// Whether it compares sizes or ages.
+    pub const fn is_order(&self) -> bool {
+        self.operator.is_order()
+    }
+
     #[inline]
     pub fn holds<'a>(&'a self, scope: &Scope<'_, 'a, impl Source<'a>>, at: At<'_, 'a>) -> bool {
         let (one, other) = (self.left.value(scope, at), self.right.value(scope, at));
@@ -107,9 +116,9 @@ impl Comparison {
                 return matches!(self.operator, Operator::NotEqual);
             }
         }
-        watch_age(scope, at, left, (right, other));
-        watch_age(scope, at, right, (left, one));
-        self.holds_for(scope, at, one, other)
+        let one_counted = counted_age(scope, at, left, (right, other)).unwrap_or(one);
+        let other_counted = counted_age(scope, at, right, (left, one)).unwrap_or(other);
+        self.holds_for(scope, at, one_counted, other_counted)
     }
 
     fn holds_for<'a>(
@@ -124,6 +133,12 @@ impl Comparison {
             && let Some((one, other)) = one.as_number().zip(other.as_number())
         {
             return self.operator.accepts(self.order_of_numbers(scope, at, one, other));
+        }
+        if self.orders_paths && one.as_number().or(other.as_number()).is_some() {
+            let found = if one.as_number().is_some() { other } else { one };
+            // Beside a number, `"unavailable"` is no text to be ordered.
+            scope.findings.expect(&self.text, found, Kind::Number);
+            return false;
         }
         let (found, model) = if self.left.is_constant() {
             (other, one)
@@ -232,25 +247,28 @@ fn beside<'a, S>(
     time_us.map_or(value, Datum::Number)
 }
 
-/// Notes when `operand`, if it is an age, reaches `value`, which is that of `other`.
-fn watch_age<'a>(
+/// The value of `operand`, if it is an age, without the lapses of the scope. Notes when it reaches `value`, which is that of `other`.
+fn counted_age<'a>(
     scope: &Scope<'_, 'a, impl Source<'a>>,
     at: At<'_, 'a>,
     operand: &'a Operand,
     (other, value): (&Operand, Datum<'_>),
-) {
-    if let (Operand::Age(time, _), Datum::Number(seconds)) = (operand, value)
-        && let Datum::Number(newest_us) = time.value(scope, at)
-    {
-        // Two ages keep their difference, once neither timestamp is in the future.
-        let seconds = if other.is_age() { 0.0 } else { seconds };
-        // This may be a microsecond early, and `>` holds a microsecond later than `==`.
-        let reached_us = scope
-            .ages_from_us
-            .max(newest_us as u64)
-            .saturating_add((seconds * 1e6) as u64);
-        if scope.now_us <= reached_us.saturating_add(1) {
-            scope.findings.review_at(reached_us.max(scope.now_us + 1));
-        }
+) -> Option<Datum<'a>> {
+    let (Operand::Age(time, _), Datum::Number(seconds)) = (operand, value) else {
+        return None;
+    };
+    let Datum::Number(newest_us) = time.value(scope, at) else {
+        return None;
+    };
+    // Two ages keep their difference, once neither timestamp is in the future.
+    let bound_us = if other.is_age() { 0 } else { (seconds * 1e6) as u64 };
+    let from_us = (scope.lapses.iter()).fold(newest_us as u64, |from_us, lapse| {
+        lapse.counts_from_us(from_us, bound_us)
+    });
+    // This may be a microsecond early, and `>` holds a microsecond later than `==`.
+    let reached_us = from_us.saturating_add(bound_us);
+    if scope.now_us <= reached_us.saturating_add(1) {
+        scope.findings.review_at(reached_us.max(scope.now_us + 1));
     }
+    Some(Datum::Number(scope.now_us.saturating_sub(from_us) as f64 / 1e6))
 }

@@ -86,10 +86,20 @@ impl Operand {
                 let Datum::Number(time_us) = time.value(scope, at) else {
                     return Datum::Absent;
                 };
-                Datum::Number(scope.now_us.saturating_sub(scope.ages_from_us.max(time_us as u64)) as f64 / 1e6)
+                Datum::Number(scope.now_us.saturating_sub(time_us as u64) as f64 / 1e6)
             }
             Self::Call(call) => call.result(scope, at).map_or(Datum::Absent, Datum::Number),
             Self::Input(..) | Self::Literal(_) | Self::Parameter(_) => self.value(scope, at),
+        }
+    }
+
+    /// Calls `each` with the inputs whose values it takes, and their places.
+    pub fn for_each_input<'a>(&'a self, each: &mut impl FnMut(&'a Input, usize)) {
+        match self {
+            Self::Input(input, place) => each(input, *place),
+            Self::Age(time, _) => time.for_each_input(each),
+            Self::Call(call) => call.arguments.iter().for_each(|argument| argument.for_each_input(each)),
+            Self::Literal(_) | Self::Parameter(_) | Self::Topic(_) | Self::Relative(..) => {}
         }
     }
 

@@ -4,6 +4,8 @@ use std::cell::Cell;
 use std::fmt;
 use std::sync::Arc;
 
+use banyan_core::keyspace::job::lapse::Lapse;
+
 use super::constant::Constant;
 use crate::datum::{Datum, Kind};
 use crate::input::Input;
@@ -45,8 +47,8 @@ pub(crate) struct Scope<'s, 'a, S> {
     pub binding: &'a Binding,
     /// The time for `age()`, microseconds since the Unix epoch.
     pub now_us: u64,
-    /// An age counts from this time at the earliest.
-    pub ages_from_us: u64,
+    /// The times that are no part of an age.
+    pub lapses: &'s [Lapse],
     pub findings: &'s Findings<'a>,
 }
 

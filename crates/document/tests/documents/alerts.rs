@@ -1,9 +1,12 @@
 //! The verdicts of alerts, their transitions, and the value that they write.
 
+use std::convert::Infallible;
+
 use banyan_core::command::AlertState;
-use banyan_document::alert::Verdict::{Doubt, Ends, Expired, Holds, Lingers};
-use banyan_document::alert::{Parser, Rule, Verdict, Wait, next_state};
-use banyan_document::{Condition, Fields, Object, Part};
+use banyan_core::keyspace::job::lapse::{Lapse, LapseKind};
+use banyan_document::alert::Verdict::{Ends, Holds, Lingers, Unknown};
+use banyan_document::alert::{Judgement, Loss, Moment, Rule, Verdict, Wait};
+use banyan_document::{Condition, Fields, Object, Part, Reach};
 
 const S: u64 = 1_000_000;
 const NOW_US: u64 = 1_800_000_000 * S;
@@ -26,18 +29,63 @@ fn with_object<T>(state: &str, age_s: u64, work: impl FnOnce(Object<'_>) -> T) -
         fields,
         payload: state.as_bytes(),
         is_alert: false,
+        bytes: state.len(),
     };
     work(Object::new("a", &[part]).unwrap())
 }
 
-/// The verdict, and the seconds until the review. The last outage has ended `outage_s` ago.
-fn judge(rule: &Rule, (state, age_s): (&str, u64), is_raised: bool, outage_s: u64) -> (Verdict, Option<u64>) {
-    let parsed = with_object(state, age_s, |object| Parser::of([rule].into_iter()).parse(object));
-    let judgement = rule.judge(&parsed, is_raised, NOW_US, NOW_US - outage_s * S);
+/// `None`: the object has no topics.
+fn judgement(
+    rule: &Rule,
+    state: Option<(&str, u64)>,
+    former: Option<AlertState>,
+    lapses: &[Lapse],
+    loss: Loss,
+) -> Judgement {
+    let parsed =
+        state.map(|(state, age_s)| with_object(state, age_s, |object| object.parse(&Reach::of(rule.inputs()))));
+    let moment = Moment { now_us: NOW_US, lapses };
+    let Ok(judgement) = rule.judge(("a", parsed.as_ref()), former, moment, |_| Ok::<_, Infallible>(loss));
+    judgement
+}
+
+/// The verdict, and the seconds until the review. Each lapse has its kind, and the seconds since its start and since its end.
+fn judge(rule: &Rule, state: (&str, u64), is_raised: bool, lapses: &[(LapseKind, u64, u64)]) -> (Verdict, Option<u64>) {
+    let lapses = Vec::from_iter(lapses.iter().map(|&(kind, from_s, to_s)| Lapse {
+        kind,
+        from_us: NOW_US - from_s * S,
+        to_us: NOW_US - to_s * S,
+        revision: 0,
+    }));
+    let former = is_raised.then(|| AlertState {
+        is_raised,
+        ..AlertState::default()
+    });
+    let judgement = judgement(rule, Some(state), former, &lapses, Loss::Unexplained);
     (
         judgement.verdict,
         judgement.review_at_us.map(|at_us| (at_us - NOW_US) / S),
     )
+}
+
+/// The alert after each of the values of `state`, which are 1,000 s old: `-` none, `R` raised, `?` unknown. The value can also be
+/// `expired` or `deleted`.
+fn story(raises: &str, clears: Option<&str>, values: &[&str]) -> String {
+    let (rule, mut state) = (rule(raises, clears, &[]).unwrap(), None);
+    String::from_iter(values.iter().map(|value| {
+        let (object, loss) = match *value {
+            "expired" => (None, Loss::Expired),
+            "deleted" => (None, Loss::Deleted),
+            value => (Some((value, 1_000)), Loss::Unexplained),
+        };
+        let Judgement { verdict, causes, .. } = judgement(&rule, object, state, &[], loss);
+        state = banyan_document::alert::next_state(state, (verdict, causes), NOW_US, wait(0));
+        state.map_or('-', |state| if state.is_unknown { '?' } else { 'R' })
+    }))
+}
+
+fn next_state(state: Option<AlertState>, verdict: Verdict, now_us: u64, wait: Wait) -> Option<AlertState> {
+    banyan_document::alert::next_state(state, (verdict, None), now_us, wait)
 }
 
 fn wait(duration_s: u64) -> Wait {
@@ -70,14 +118,14 @@ fn a_condition_must_hold_for_the_whole_duration() {
 
 #[test]
 fn only_an_end_clears_a_raised_alert() {
-    let verdicts = [Holds, Lingers, Doubt, Expired, Holds, Ends, Lingers, Doubt, Expired];
+    let verdicts = [Holds, Lingers, Unknown, Unknown, Holds, Ends, Lingers, Unknown, Unknown];
     assert_eq!(states(0, &verdicts), ("RRRRR----".into(), None));
     assert_eq!(states(0, &verdicts[..5]).1, Some(0));
 }
 
 #[test]
-fn a_doubt_neither_raises_a_pending_alert_nor_starts_it_again() {
-    assert_eq!(states(1, &[Holds, Doubt, Expired, Holds]), ("pppR".into(), Some(0)));
+fn an_unknown_verdict_neither_raises_a_pending_alert_nor_starts_it_again() {
+    assert_eq!(states(1, &[Holds, Unknown, Unknown, Holds]), ("pppR".into(), Some(0)));
 }
 
 #[test]
@@ -117,10 +165,10 @@ fn until_matters_only_while_the_alert_is_raised() {
     let rule = rule("$.state.c > 8", Some("$.state.c < 6"), &[]).unwrap();
     let verdicts = |is_raised| {
         [r#"{"c":9}"#, r#"{"c":7}"#, r#"{"c":5}"#, "{}", r#"{"c":"nan"}"#]
-            .map(|state| judge(&rule, (state, 0), is_raised, 1).0)
+            .map(|state| judge(&rule, (state, 0), is_raised, &[]).0)
     };
-    assert_eq!(verdicts(true), [Holds, Lingers, Ends, Lingers, Doubt]);
-    assert_eq!(verdicts(false), [Holds, Ends, Ends, Ends, Doubt]);
+    assert_eq!(verdicts(true), [Holds, Lingers, Ends, Lingers, Unknown]);
+    assert_eq!(verdicts(false), [Holds, Ends, Ends, Ends, Ends]);
 }
 
 #[test]
@@ -133,23 +181,161 @@ fn what_a_query_finds_is_raised() {
         r#"{"c":"61"}"#,
     ];
     assert_eq!(
-        verdicts.map(|state| judge(&fire, (state, 0), false, 1).0),
-        [Holds, Doubt, Doubt, Holds]
+        verdicts.map(|state| judge(&fire, (state, 0), false, &[]).0),
+        [Holds, Ends, Ends, Holds]
     );
     // The advice about a date keeps no alert.
     let silent = rule("age($.state) > 900", None, &[]).unwrap();
-    assert_eq!(judge(&silent, ("2027-01-15T08:00Z", 1), true, 5_000).0, Ends);
+    assert_eq!(judge(&silent, ("2027-01-15T08:00Z", 1), true, &[]).0, Ends);
 }
 
 #[test]
-fn an_outage_delays_an_alert_about_age_and_causes_none() {
+fn an_alert_stays_until_a_value_shows_that_its_cause_has_ended() {
+    let (hot, cold) = (r#"{"c":70}"#, r#"{"c":20}"#);
+    for lost in [
+        r#"{"c":null}"#,
+        "{}",
+        r#"{"c":"nan"}"#,
+        r#"{"c":nan}"#,
+        r#"{"c":[70]}"#,
+        "expired",
+    ] {
+        for condition in [
+            "$.state.c > 60",
+            "60 <= number($.state.c)",
+            "$.state.c > 60 || $.state.smoke",
+        ] {
+            assert_eq!(
+                story(condition, None, &[lost, hot, lost, lost, hot, lost, cold]),
+                "-R??R?-",
+                "{condition}: {lost}"
+            );
+        }
+        let values = [hot, r#"{"c":50}"#, lost, cold];
+        assert_eq!(
+            story("$.state.c > 60", Some("!($.state.c >= 40)"), &values),
+            "RR?-",
+            "{lost}"
+        );
+    }
+    assert_eq!(story("!($.state.c <= 60)", None, &[hot, "expired", cold]), "R?-");
+    assert_eq!(
+        story("age($.state) > 900 || !$.state", None, &[hot, "expired", "deleted"]),
+        "R?-"
+    );
+    assert_eq!(
+        story("$.state.c > 60", Some("$.state.c < 40"), &[hot, "{}", "deleted"]),
+        "R?-"
+    );
+}
+
+#[test]
+fn only_a_value_that_has_raised_an_alert_can_make_it_unknown() {
+    let optional = "$.state.c > $.state.limit || (!$.state.limit && $.state.c > 8)";
+    assert_eq!(
+        story(optional, None, &[r#"{"c":9}"#, r#"{"c":null}"#, r#"{"c":4}"#]),
+        "R?-"
+    );
+    let fire = "$.state.c > 60 || $.state.smoke == true";
+    let values = [r#"{"c":20,"smoke":true}"#, r#"{"c":"nan","smoke":false}"#];
+    assert_eq!(story(fire, None, &values), "R-");
+    let values = [r#"{"c":70}"#, r#"{"smoke":true}"#, r#"{"smoke":false}"#, r#"{"c":20}"#];
+    assert_eq!(story(fire, None, &values), "RR?-");
+    // Unknown and false is false.
+    let values = [
+        r#"{"c":70,"on":true}"#,
+        r#"{"c":"nan","on":true}"#,
+        r#"{"c":"nan","on":false}"#,
+    ];
+    assert_eq!(story("$.state.c > 60 && $.state.on == true", None, &values), "R?-");
+    assert_eq!(story("$.state && age($.state) > 60", None, &["1", "expired"]), "R-");
+    let values = [r#"{"error":"E4"}"#, "{broken", r#"{"error":null}"#];
+    assert_eq!(story("$.state.error == 'E4'", None, &values), "R?-");
+}
+
+#[test]
+fn an_unreadable_value_is_no_text_beside_a_limit_in_a_string() {
+    let values = ["unavailable", "9", "unavailable", "", "4"].map(|c| format!(r#"{{"c":"{c}","limit":"5"}}"#));
+    assert_eq!(
+        story(
+            "$.state.c > $.state.limit",
+            None,
+            &values.each_ref().map(String::as_str)
+        ),
+        "-R??-"
+    );
+}
+
+#[test]
+fn the_causes_of_an_alert_outlast_a_new_condition() {
+    let judge = |condition, value, former| {
+        judgement(
+            &rule(condition, None, &[]).unwrap(),
+            Some((value, 0)),
+            former,
+            &[],
+            Loss::Unexplained,
+        )
+    };
+    let raised = Some(AlertState {
+        is_raised: true,
+        causes: judge("$.state.c > 8", r#"{"c":9}"#, None).causes,
+        ..AlertState::default()
+    });
+    let wider = "$.state.a > 1 || $.state.c > 8 || $.state.h > 80";
+    assert_eq!(
+        [r#"{"h":50}"#, r#"{"c":4}"#].map(|value| judge(wider, value, raised).verdict),
+        [Unknown, Ends]
+    );
+}
+
+#[test]
+fn a_state_without_causes_is_kept_by_what_is_unreadable_or_has_expired() {
+    let raised = Some(AlertState {
+        is_raised: true,
+        ..AlertState::default()
+    });
+    let rule = rule("$.state.c > 60 || $.state.d > 60", None, &[]).unwrap();
+    let verdict =
+        |state: Option<&str>, loss| judgement(&rule, state.map(|state| (state, 0)), raised, &[], loss).verdict;
+    assert_eq!(verdict(Some(r#"{"c":"nan"}"#), Loss::Unexplained), Unknown);
+    assert_eq!(verdict(None, Loss::Expired), Unknown);
+    assert_eq!(verdict(Some(r#"{"c":20}"#), Loss::Unexplained), Ends);
+}
+
+#[test]
+fn an_outage_delays_an_alert_about_age_unless_the_bound_was_passed_before() {
+    use LapseKind::Outage;
     let silent = rule("age($.state) > 900", None, &[]).unwrap();
-    assert_eq!(judge(&silent, ("1", 100), false, 5_000), (Ends, Some(800)));
-    assert_eq!(judge(&silent, ("1", 1_000), false, 5_000), (Holds, None));
-    assert_eq!(judge(&silent, ("1", 1_000), false, 10), (Ends, Some(890)));
-    assert_eq!(judge(&silent, ("1", 1_000), true, 10), (Holds, None));
+    assert_eq!(
+        judge(&silent, ("1", 100), false, &[(Outage, 6_000, 5_000)]),
+        (Ends, Some(800))
+    );
+    assert_eq!(
+        judge(&silent, ("1", 1_000), false, &[(Outage, 6_000, 5_000)]),
+        (Holds, None)
+    );
+    assert_eq!(
+        judge(&silent, ("1", 1_000), false, &[(Outage, 200, 10)]),
+        (Ends, Some(890))
+    );
+    assert_eq!(judge(&silent, ("1", 1_000), false, &[(Outage, 90, 10)]), (Holds, None));
+    assert_eq!(judge(&silent, ("1", 1_000), true, &[(Outage, 200, 10)]), (Holds, None));
+    let twice = [(Outage, 9_000, 300), (Outage, 200, 10)];
+    assert_eq!(judge(&silent, ("1", 9_100), false, &twice), (Ends, Some(890)));
+    assert_eq!(judge(&silent, ("1", 10_000), false, &twice), (Holds, None));
     let active = rule("age($.state) < 60", None, &[]).unwrap();
-    assert_eq!(judge(&active, ("1", 1_000), false, 10).0, Ends);
+    assert_eq!(judge(&active, ("1", 1_000), false, &[(Outage, 990, 10)]).0, Ends);
+}
+
+#[test]
+fn a_jump_of_the_clock_neither_hides_silence_nor_causes_it() {
+    let (silent, jump) = (
+        rule("age($.state) > 900", None, &[]).unwrap(),
+        [(LapseKind::Jump, 5_010, 10)],
+    );
+    assert_eq!(judge(&silent, ("1", 5_800), false, &jump), (Ends, Some(100)));
+    assert_eq!(judge(&silent, ("1", 5_901), false, &jump), (Holds, None));
 }
 
 #[test]
