@@ -11,7 +11,7 @@
 
 use std::sync::Arc;
 
-use banyan_document::columns::{Rows, Table};
+use banyan_document::columns::Table;
 use banyan_document::query::{Evaluation, Field, Goal, Pass, Query, Selection, TooLarge};
 use banyan_document::{Condition, Document, Fields, Object, Parameters, Part, Path};
 
@@ -64,9 +64,11 @@ fn compare_columns(text: &str, payload: &[u8]) {
         fields: Fields { topic, ..FIELDS },
         payload,
         is_alert: false,
+        bytes: payload.len(),
     });
     let object = |root: &str| Object::new(root, if root == "one" { &parts[..1] } else { &parts[1..] }).expect("parts");
-    let (mut table, mut rows) = (Table::new(query.inputs()), Rows::new(query.inputs()));
+    let mut table = Table::new(query.inputs());
+    let mut rows = table.new_rows(1);
     let mut plain = Evaluation::new(Arc::new(query), 9_000_000);
     let empty = plain.emptied();
     for root in ["one", "two"] {

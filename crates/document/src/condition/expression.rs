@@ -1,10 +1,10 @@
 //! A parsed condition and its evaluation (RFC 9535 §2.3.5.2).
 
-use super::comparison::{Bound, Comparison};
+use super::comparison::Comparison;
 use super::equality::{holds_exactly, includes, is_element};
 use super::operand::{At, Element, Operand, child};
 use super::regexp::Regexp;
-use super::scope::{Binding, Scope};
+use super::scope::Scope;
 use crate::Value;
 use crate::datum::{Datum, Kind};
 use crate::input::Source;
@@ -42,15 +42,6 @@ impl Expression {
                 Test::HasChild(condition) => condition.regexp_bytes(),
                 Test::Contains(_) | Test::In(_) | Test::Includes(_) => 0,
             },
-        }
-    }
-
-    /// Appends the comparisons with constants that it evaluates first, and that must all hold. Returns whether it has no other tests.
-    pub fn push_bounds<'a>(&'a self, binding: &'a Binding, bounds: &mut Vec<Bound<'a>>) -> bool {
-        match self {
-            Self::All(parts) => parts.iter().all(|part| part.push_bounds(binding, bounds)),
-            Self::Compare(comparison) => comparison.as_bound(binding).map(|bound| bounds.push(bound)).is_some(),
-            _ => false,
         }
     }
 

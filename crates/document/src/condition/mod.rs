@@ -8,6 +8,8 @@
 //! | `parse` | the grammar and its limits |
 //! | `expression`, `comparison`, `operand` | the parsed form and its evaluation |
 //! | `equality` | `==` and `includes()` for arrays and objects |
+//! | `evidence` | the evaluation with three values, for alerts |
+//! | `mask` | the evaluation of many rows at a time |
 //! | `scope` | the input of an evaluation |
 //! | `field` | a single operand, outside a condition |
 //! | `constant` | literals |
@@ -17,8 +19,10 @@
 mod comparison;
 mod constant;
 mod equality;
+mod evidence;
 mod expression;
 mod field;
+mod mask;
 mod operand;
 mod parameters;
 mod parse;
@@ -28,9 +32,11 @@ mod scope;
 use std::fmt;
 use std::sync::Arc;
 
-pub(crate) use self::comparison::Bound;
+pub(crate) use self::comparison::Operator;
+pub(crate) use self::evidence::{Evidence, PathSet, Truth, Watched};
 use self::expression::Expression;
 pub use self::field::Field;
+pub(crate) use self::mask::{Masker, compare};
 pub use self::parameters::Parameters;
 use self::parse::{Needs, Parsed};
 pub(crate) use self::scope::{Binding, Findings, Mismatch, Scope, excerpt};
@@ -86,9 +92,8 @@ impl Condition {
         bind(&self.parsed.needs, parameters, inputs)
     }
 
-    /// See [`Expression::push_bounds`].
-    pub(crate) fn push_bounds<'a>(&'a self, binding: &'a Binding, bounds: &mut Vec<Bound<'a>>) -> bool {
-        self.parsed.root.push_bounds(binding, bounds)
+    pub(crate) fn masker<'a>(&'a self, binding: &'a Binding) -> Masker<'a> {
+        Masker::of(&self.parsed.root, binding)
     }
 
     /// Whether parsing `text` may compile a regular expression. Otherwise it takes microseconds.
@@ -122,10 +127,11 @@ impl Condition {
                 document,
                 times: None,
                 without_alerts: None,
+                spellings: &[],
             },
             binding: &Binding::default(),
             now_us: 0,
-            ages_from_us: 0,
+            lapses: &[],
             findings: &Findings::default(),
         })
     }
@@ -133,6 +139,21 @@ impl Condition {
     #[inline]
     pub(crate) fn is_met_in<'a>(&'a self, scope: &Scope<'_, 'a, impl Source<'a>>) -> bool {
         self.parsed.root.is_met(scope, None)
+    }
+
+    /// See [`evidence`]. `bits` has the path of each input, by its column.
+    pub(crate) fn weigh<'a>(
+        &'a self,
+        scope: &Scope<'_, 'a, impl Source<'a>>,
+        bits: &[PathSet],
+        watched: Watched,
+    ) -> Evidence {
+        self.parsed.root.weigh(scope, bits, watched)
+    }
+
+    /// Whether each of its tests that can matter finds the same in both `scopes`.
+    pub(crate) fn is_alike<'a, S: Source<'a>>(&'a self, scopes: [&Scope<'_, 'a, S>; 2], bits: &[PathSet]) -> bool {
+        self.parsed.root.alike(scopes, bits, Truth::True).is_some()
     }
 
     /// Whether `payload` is a document that meets the condition. A large payload waits until no other one is being tested.

@@ -67,7 +67,7 @@ impl ClientCopy {
         ObjectUpdate {
             count: result.counts.matches,
             mismatched: result.mismatched(),
-            too_large: result.counts.too_large,
+            too_large: result.too_large(),
             doubts: result.doubts(),
             after: result.after(),
             removed_groups: has_groups.then(Vec::new),
@@ -77,7 +77,7 @@ impl ClientCopy {
     }
 
     fn update_rows(&mut self, result: &Evaluation, update: &mut ObjectUpdate) {
-        let rows = result.rows.held.iter().take(result.query.limit());
+        let rows = result.returned_rows();
         let Difference { gone, placed } = follow(&mut self.rows, rows.map(|(rank, row)| (rank, Arc::clone(row))));
         let moved = BTreeSet::from_iter(placed.iter().map(|(.., row)| &row.topic));
         let removed = gone.iter().filter(|(_, row)| !moved.contains(&row.topic));

@@ -13,10 +13,12 @@ use banyan_core::keyspace::topic::put_topic_key;
 use super::firsts::Firsts;
 use super::groups::Group;
 use super::mixture::{Mixture, Types};
+use super::select::Selected;
 use super::share::{Doubt, Place, Share};
 use super::{Goal, Order, Query, TooLarge, raw};
 use crate::document::alone_if_large;
-use crate::{Children, Folded, Object};
+use crate::input::Source;
+use crate::{Fit, Folded, Object};
 
 /// The reserves of a live result: objects after its last one, numbers at each end of a group, doubts, and objects that wait for the clock.
 const SPARE_ROWS: usize = 256;
@@ -32,8 +34,8 @@ const DOUBT_BYTES: usize = 320;
 #[derive(PartialEq, Eq)]
 pub(super) struct Row {
     pub topic: String,
-    json: String,
-    computed: Option<String>,
+    /// `None` if it is too large to be returned. It then keeps its place, and is a doubt while that is within the limit.
+    selected: Option<Selected>,
 }
 
 /// The numbers of objects in a result.
@@ -42,8 +44,8 @@ pub(super) struct Counts {
     pub matches: u64,
     /// Without those of the [`Mixture`].
     mismatched: u64,
-    /// The mismatched objects that are too large.
-    pub too_large: u64,
+    /// The mismatched objects that are too large to be judged.
+    too_large: u64,
     /// The matches that are rows, or follow the rows.
     ranked: u64,
 }
@@ -65,6 +67,8 @@ pub struct Evaluation {
     reviews: Firsts<(u64, String), ()>,
     /// The size of the texts of `rows`, and of the keys of `groups`.
     bytes: usize,
+    /// Whether a row was too large to be returned.
+    has_cut_rows: bool,
     /// Whether `rows` or `groups` may have changed since a client's copy was compared with them.
     pub(super) is_touched: bool,
     /// Whether an object was removed that was not counted. That is a bug: tests panic, and a release repeats the scan.
@@ -73,16 +77,18 @@ pub struct Evaluation {
 
 impl Row {
     pub fn render(&self, index: Option<usize>) -> ObjectItem {
+        let (json, computed) = self.selected.clone().unwrap_or_default();
         ObjectItem {
             topic: self.topic.clone(),
             index,
-            json: raw(self.json.clone()),
-            computed: self.computed.clone().map(raw),
+            json: raw(json),
+            computed: computed.map(raw),
         }
     }
 
     fn bytes(&self, rank: &[u8]) -> usize {
-        rank.len() + self.topic.len() + self.json.len() + self.computed.as_ref().map_or(0, String::len)
+        let of_selected = |(json, computed): &Selected| json.len() + computed.as_ref().map_or(0, String::len);
+        rank.len() + self.topic.len() + self.selected.as_ref().map_or(0, of_selected)
     }
 }
 
@@ -122,6 +128,7 @@ impl Evaluation {
             mixture: Box::default(),
             reviews: Firsts::default(),
             bytes: 0,
+            has_cut_rows: false,
             is_touched: true,
             is_miscounted: false,
         }
@@ -144,14 +151,9 @@ impl Evaluation {
         }
     }
 
-    /// The question. The [`Folded`] of [`replace`](Self::replace) must have the children that [decide](Query::deciding) it.
+    /// The question. The [`Folded`] of [`replace`](Self::replace) must have what [decides](Query::deciding) it.
     pub const fn query(&self) -> &Arc<Query> {
         &self.query
-    }
-
-    /// The children on whose values the result depends. Other topics matter only when they are created or deleted.
-    pub fn watched(&self) -> Children {
-        self.query.deciding().influencing(self.query.returned())
     }
 
     /// Whether it is a page, which takes its objects in the order of their topics until it is full.
@@ -168,6 +170,16 @@ impl Evaluation {
     pub fn fills_within(&self, factor: usize) -> bool {
         self.is_paged()
             && (self.rows.held.len() * factor >= self.query.limit() || self.bytes * factor >= RESULT_BYTES_MAX)
+    }
+
+    /// The number of objects that it holds.
+    pub fn row_count(&self) -> usize {
+        self.rows.held.len()
+    }
+
+    /// The root of the last object that it holds.
+    pub fn last_root(&self) -> Option<&str> {
+        self.rows.held.last_key_value().map(|(_, row)| row.topic.as_str())
     }
 
     /// Whether it is a page that returns each object that it reads.
@@ -195,21 +207,32 @@ impl Evaluation {
         let query = Arc::clone(&self.query);
         let mut key = Vec::new();
         if let Some(before) = before {
-            before.with_source(|source| {
-                let share = query.share_of((source, before.fit), self.now_us, self.rows.horizon(), &mut key);
-                self.remove(&share, before.root(), &key);
-            });
+            before.with_source(|source| self.take_back(&query, (source, before.fit), &mut key));
         }
-        if let Some(after) = after {
-            let place = after.with_source(|source| {
-                let share = query.share_of((source, after.fit), now_us, self.rows.horizon(), &mut key);
-                self.insert(&share, || after.root(), &key);
-                share.place
-            });
-            if place == Place::Row {
-                read(&mut |object| self.insert_row(std::mem::take(&mut key), object));
-            }
+        if after
+            .is_some_and(|after| after.with_source(|source| self.take(&query, (source, after.fit), now_us, &mut key)))
+        {
+            read(&mut |object| self.insert_object(std::mem::take(&mut key), object));
         }
+    }
+
+    /// Removes an object as it was at the time of this result. `query` is its own, and `key` a buffer.
+    pub(super) fn take_back<'a>(&mut self, query: &'a Query, object: (&impl Source<'a>, Fit), key: &mut Vec<u8>) {
+        let share = query.share_of(object, self.now_us, self.rows.horizon(), key);
+        self.remove(&share, object.0.topic(), key);
+    }
+
+    /// Adds an object as it is at `now_us`. Returns whether its row must [follow](Self::insert_row), at the rank in `key`.
+    pub(super) fn take<'a>(
+        &mut self,
+        query: &'a Query,
+        object: (&impl Source<'a>, Fit),
+        now_us: u64,
+        key: &mut Vec<u8>,
+    ) -> bool {
+        let share = query.share_of(object, now_us, self.rows.horizon(), key);
+        self.insert(&share, || object.0.topic(), key);
+        share.place == Place::Row
     }
 
     /// As [`replace`](Self::replace), for objects that are not parsed yet.
@@ -298,21 +321,36 @@ impl Evaluation {
     pub fn finish(self) -> Result<ObjectPage, TooLarge> {
         self.check_rows()?;
         let groups = self.groups.iter().map(|(key, group)| group.totals().render(key));
-        let rows = self.rows.held.values().take(self.query.limit());
         Ok(ObjectPage {
             count: (!self.is_paged()).then_some(self.counts.matches),
             mismatched: self.mismatched(),
-            too_large: self.counts.too_large,
+            too_large: self.too_large(),
             doubts: self.doubts(),
-            items: rows.map(|row| row.render(None)).collect(),
+            items: self.returned_rows().map(|(_, row)| row.render(None)).collect(),
             groups: matches!(self.query.goal, Goal::Groups { .. }).then(|| groups.collect()),
             after: if self.is_paged() { None } else { self.after() },
             ..ObjectPage::default()
         })
     }
 
+    /// The rows that a client gets, by rank.
+    pub(super) fn returned_rows(&self) -> impl Iterator<Item = (&Vec<u8>, &Arc<Row>)> {
+        let rows = self.rows.held.iter().take(self.query.limit());
+        rows.filter(|(_, row)| row.selected.is_some())
+    }
+
+    /// The rows that a client would get, if they were not too large.
+    fn cut_rows(&self) -> impl Iterator<Item = &Arc<Row>> {
+        let count = if self.has_cut_rows { self.query.limit() } else { 0 };
+        self.rows.held.values().take(count).filter(|row| row.selected.is_none())
+    }
+
     pub(super) fn mismatched(&self) -> u64 {
-        self.counts.mismatched + self.mixture.doubt_count()
+        self.counts.mismatched + self.mixture.doubt_count() + self.cut_rows().count() as u64
+    }
+
+    pub(super) fn too_large(&self) -> u64 {
+        self.counts.too_large + self.cut_rows().count() as u64
     }
 
     pub(super) fn doubts(&self) -> Vec<ObjectDoubt> {
@@ -323,7 +361,12 @@ impl Evaluation {
             .iter()
             .take(DOUBTS_MAX)
             .map(|(key, doubt)| (key, doubt.clone()));
-        let by_key = BTreeMap::from_iter(own.chain(self.mixture.doubts(&fields, DOUBTS_MAX)));
+        let counted = own.chain(self.mixture.doubts(&fields, DOUBTS_MAX));
+        let mut by_key = BTreeMap::from_iter(counted.map(|(key, doubt)| (key.clone(), doubt)));
+        by_key.extend(self.cut_rows().take(DOUBTS_MAX).map(|row| {
+            let (topic, cause) = (row.topic.clone(), Doubt::TooLarge.to_string());
+            (key_of(&topic), ObjectDoubt { topic, cause })
+        }));
         by_key.into_values().take(DOUBTS_MAX).collect()
     }
 
@@ -367,16 +410,36 @@ impl Evaluation {
             self.review(at_us, root());
         }
         if let Place::Group(number) = share.place {
-            let extremes_max = if self.is_live { SPARE_EXTREMES } else { 1 };
-            match self.groups.get_mut(key) {
-                Some(group) => group.add(number, extremes_max),
-                None => {
-                    self.bytes += key.len();
-                    self.groups.entry(key.to_vec()).or_default().add(number, extremes_max);
-                }
-            }
-            self.is_touched = true;
+            self.insert_numbers(key, &[number]);
         }
+    }
+
+    /// Counts so many objects at `place`, which need neither a row nor a doubt.
+    #[inline]
+    pub(super) fn insert_many(&mut self, place: Place, types: Types, count: u64) {
+        self.counts.matches += count;
+        self.counts.ranked += if place == Place::Beyond { count } else { 0 };
+        self.mixture.add_many(types, count);
+    }
+
+    /// Adds objects that are counted already to the group of `key`, each with its number.
+    #[inline]
+    pub(super) fn insert_numbers(&mut self, key: &[u8], numbers: &[Option<f64>]) {
+        let extremes_max = if self.is_live { SPARE_EXTREMES } else { 1 };
+        let add_to = |group: &mut Group| numbers.iter().for_each(|number| group.add(*number, extremes_max));
+        match self.groups.get_mut(key) {
+            Some(group) => add_to(group),
+            None => {
+                self.bytes += key.len();
+                add_to(self.groups.entry(key.to_vec()).or_default());
+            }
+        }
+        self.is_touched = true;
+    }
+
+    /// Whether the object at `root` may have to be named as a doubt, if its first field is a string.
+    pub(super) fn lists_string_at(&self, root: &str) -> bool {
+        self.mixture.lists(&key_of(root))
     }
 
     fn insert_doubt(&mut self, root: &str, doubt: Doubt<'_>) {
@@ -398,10 +461,14 @@ impl Evaluation {
         }
     }
 
-    pub(super) fn insert_row(&mut self, rank: Vec<u8>, object: Object<'_>) {
-        let (json, computed) = self.query.select(object);
-        let topic = object.root().to_owned();
-        let row = Row { topic, json, computed };
+    pub(super) fn insert_object(&mut self, rank: Vec<u8>, object: Object<'_>) {
+        let selected = (object.fit() == Fit::Needed).then(|| self.query.select(object));
+        self.insert_row(rank, object.root().to_owned(), selected);
+    }
+
+    pub(super) fn insert_row(&mut self, rank: Vec<u8>, topic: String, selected: Option<Selected>) {
+        self.has_cut_rows |= selected.is_none();
+        let row = Row { topic, selected };
         self.bytes += row.bytes(&rank);
         self.rows.held.insert(rank, Arc::new(row));
         self.is_touched = true;

@@ -62,6 +62,16 @@ impl Mixture {
         }
     }
 
+    /// Counts so many objects, whose roots it does not [list](Self::lists).
+    pub fn add_many(&mut self, types: Types, added_count: u64) {
+        self.count(types, |count| count + added_count);
+    }
+
+    /// Whether it would keep the root with this `key`, if that had a string in its first field.
+    pub fn lists(&self, key: &Vec<u8>) -> bool {
+        self.roots[0].admits(key)
+    }
+
     /// Takes back an [`add`](Self::add).
     pub fn remove(&mut self, types: Types, root: &str) {
         self.count(types, |count| counter::subtract(count, 1));

@@ -5,7 +5,8 @@
 //! | `share` | the part that one object has in a result |
 //! | `evaluation` | the result, as objects are added and removed |
 //! | `pass` | adds the objects of a table of columns |
-//! | `sieve` | its short way for the usual conditions |
+//! | `step` | replaces the objects that differ between two tables |
+//! | `sieve` | the short way of a pass for the usual conditions |
 //! | `firsts` | the least elements of a large set |
 //! | `groups` | counts and totals |
 //! | `mixture` | the fields that are numbers in some objects, and strings in others |
@@ -24,6 +25,7 @@ mod pass;
 mod select;
 mod share;
 mod sieve;
+mod step;
 
 use banyan_api::object::{GROUPS_MAX, OBJECT_BYTES_MAX, RESULT_BYTES_MAX};
 use serde_json::value::RawValue;
@@ -33,9 +35,12 @@ pub use self::evaluation::Evaluation;
 pub use self::order::Order;
 pub use self::pass::Pass;
 pub use self::select::Selection;
+pub(crate) use self::select::selected_at;
+pub use self::step::{Side, Step};
+use crate::columns::{Table, View};
 use crate::condition::Binding;
 pub use crate::condition::Field;
-use crate::{Children, Condition, Input, Parameters};
+use crate::{Condition, Input, Parameters, Reach};
 
 /// The form of a result.
 #[derive(Debug)]
@@ -73,11 +78,12 @@ pub struct Query {
     of_condition: Binding,
     of_fields: Vec<Binding>,
     of_computed: Vec<Binding>,
-    /// The inputs that decide whether an object is in the result, and where.
+    /// The inputs that decide whether an object is in the result, and where. Then those of the selected functions, and the selected paths.
     inputs: Vec<Input>,
-    /// The children of those inputs, and the children that the objects of the result need.
-    deciding: Children,
-    returned: Children,
+    deciding_count: usize,
+    /// What the former read, and what the latter read.
+    deciding: Reach,
+    returned: Reach,
 }
 
 /// A result exceeds a limit.
@@ -114,24 +120,26 @@ impl Query {
         parameters: &Parameters,
     ) -> Result<Self, String> {
         let mut inputs = Vec::new();
-        let mut selected = Vec::new();
         let of_condition = condition
             .as_ref()
             .map(|condition| condition.bind(parameters, &mut inputs));
-        let of_fields = goal
-            .fields()
-            .into_iter()
-            .map(|field| field.bind(parameters, &mut inputs));
-        let of_computed = selection
-            .functions()
-            .iter()
-            .map(|field| field.bind(parameters, &mut selected));
+        let fields = goal.fields().into_iter();
+        let of_fields = (fields.map(|field| field.bind(parameters, &mut inputs))).collect::<Result<_, _>>();
+        let deciding_count = inputs.len();
+        let functions = selection.functions().iter();
+        let of_computed = (functions.map(|field| field.bind(parameters, &mut inputs))).collect::<Result<_, _>>();
+        inputs.extend(selection.inputs());
+        if matches!(goal, Goal::Count | Goal::Groups { .. }) {
+            inputs.truncate(deciding_count);
+        }
+        let (deciding, returned) = inputs.split_at(deciding_count);
         Ok(Self {
             of_condition: of_condition.transpose()?.unwrap_or_default(),
-            of_fields: of_fields.collect::<Result<_, _>>()?,
-            of_computed: of_computed.collect::<Result<_, _>>()?,
-            deciding: Children::of(&inputs),
-            returned: selection.children(&selected),
+            of_fields: of_fields?,
+            of_computed: of_computed?,
+            deciding: Reach::of(deciding),
+            returned: Reach::of(returned),
+            deciding_count,
             inputs,
             condition,
             selection,
@@ -146,20 +154,29 @@ impl Query {
 
     /// The inputs that decide whether an object is in the result, and where. An input may occur several times.
     pub fn inputs(&self) -> &[Input] {
-        &self.inputs
+        self.inputs.get(..self.deciding_count).unwrap_or_default()
     }
 
-    /// The children of the [`inputs`](Self::inputs).
-    pub const fn deciding(&self) -> &Children {
+    /// Its [`inputs`](Self::inputs), followed by those that it selects; `None` if it returns no objects, or whole ones.
+    pub fn inputs_with_selected(&self) -> Option<&[Input]> {
+        (self.limit() > 0 && !self.selection.is_whole()).then_some(&self.inputs)
+    }
+
+    /// What its [`inputs`](Self::inputs) read.
+    pub const fn deciding(&self) -> &Reach {
         &self.deciding
     }
 
-    /// The children that it needs of an object that it returns.
-    pub const fn returned(&self) -> &Children {
-        if self.limit() > 0 {
-            &self.returned
-        } else {
-            &self.deciding
+    /// What it reads of an object that it returns.
+    pub const fn returned(&self) -> &Reach {
+        &self.returned
+    }
+
+    /// The columns of `table` that it can use: its inputs, and the selected ones if all of those are there.
+    fn view<'a>(&self, table: &'a Table) -> Option<(View<'a>, bool)> {
+        match self.inputs_with_selected().and_then(|inputs| table.view(inputs)) {
+            Some(view) => Some((view, true)),
+            None => Some((table.view(self.inputs())?, false)),
         }
     }
 
@@ -171,7 +188,7 @@ impl Query {
     }
 
     /// The greatest number of objects in the result.
-    const fn limit(&self) -> usize {
+    pub const fn limit(&self) -> usize {
         match self.goal {
             Goal::Page { limit } | Goal::Ordered { limit, .. } => limit,
             Goal::Count | Goal::Groups { .. } => 0,

@@ -1,16 +1,16 @@
 //! Adds the objects of a [table](Table) to an evaluation, in turns.
 //!
-//! The columns decide about each object. Only those that the result returns are read, and those for which a column has no value. The
-//! result is the same as if all had been [added](Evaluation::add).
+//! The columns decide about each object. It is read only if a column lacks its value, or if it is returned and the selected paths have no
+//! columns. The result is the same as if all had been [added](Evaluation::add).
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::firsts::Firsts;
-use super::share::{Place, Share};
-use super::sieve::Sieve;
-use super::{Evaluation, TooLarge};
-use crate::columns::{Span, Table};
+use super::share::Place;
+use super::sieve::{Sieve, each_bit};
+use super::{Evaluation, Query, TooLarge};
+use crate::columns::{Position, Span, Table, View};
 use crate::document::alone_if_large;
 use crate::input::Source;
 use crate::{Fit, Object};
@@ -21,8 +21,10 @@ pub struct Pass {
     table: Arc<Table>,
     /// The objects that are left.
     spans: VecDeque<Span>,
-    /// The roots of the rows that are not read yet, by rank.
-    candidates: Firsts<Vec<u8>, String>,
+    /// The rows of the first span's chunk that come before it, and that the sieve has left, as bits from a row on.
+    left: (usize, u64),
+    /// The rows that are not in the result yet, by rank.
+    candidates: Firsts<Vec<u8>, Position>,
     has_further: bool,
 }
 
@@ -39,6 +41,7 @@ impl Pass {
             spans: table.spans(filters, after).into(),
             evaluation,
             table,
+            left: (0, 0),
             candidates: Firsts::default(),
             has_further: false,
         }
@@ -49,10 +52,17 @@ impl Pass {
     /// # Errors
     /// There are too many groups, or `read` has failed.
     pub fn work<E: From<TooLarge>>(&mut self, mut read: impl Read<E>, is_due: impl Fn() -> bool) -> Result<bool, E> {
+        let (query, table) = (Arc::clone(&self.evaluation.query), Arc::clone(&self.table));
+        #[expect(clippy::expect_used, reason = "see `new`; no result is better than a wrong one")]
+        let deciding = table.view(query.inputs()).expect("the table has all inputs");
+        let selected = query.inputs_with_selected().and_then(|inputs| table.view(inputs));
+        let mut sieve = Sieve::of(&query);
         while let Some(span) = self.spans.pop_front() {
-            if let Some(root) = self.visit(span) {
+            let unread = self.visit(&query, (&deciding, selected.as_ref()), &mut sieve, span);
+            sieve.end_chunk(&mut self.evaluation);
+            if let Some(root) = unread {
                 let now_us = self.evaluation.now_us();
-                read(&root, &mut |object| {
+                read(root, &mut |object| {
                     self.evaluation.replace_unparsed([None, Some(object)], now_us);
                 })?;
             }
@@ -61,13 +71,18 @@ impl Pass {
                 return Ok(false);
             }
         }
-        while let Some((mut rank, root)) = self.candidates.held.pop_first() {
+        while let Some((mut rank, position)) = self.candidates.held.pop_first() {
             if !self.evaluation.rows.admits(&rank) {
                 break;
             }
-            read(&root, &mut |object| {
+            let root = deciding.row(position).root();
+            if let Some(values) = selected.as_ref().and_then(|view| query.select_row(view.row(position))) {
+                self.evaluation.insert_row(rank, root.to_owned(), Some(values));
+                continue;
+            }
+            read(root, &mut |object| {
                 let _alone = alone_if_large(object.bytes());
-                self.evaluation.insert_row(std::mem::take(&mut rank), object);
+                self.evaluation.insert_object(std::mem::take(&mut rank), object);
             })?;
             if is_due() {
                 return Ok(false);
@@ -82,35 +97,40 @@ impl Pass {
     }
 
     /// Ends at the first object that must be read, returns its root, and leaves the rest of `span` for the next call.
-    fn visit(&mut self, mut span: Span) -> Option<String> {
+    fn visit<'a>(
+        &mut self,
+        query: &'a Query,
+        (deciding, selected): (&View<'a>, Option<&View<'a>>),
+        sieve: &mut Sieve<'a>,
+        mut span: Span,
+    ) -> Option<&'a str> {
         let Self {
             evaluation, candidates, ..
         } = self;
-        let query = Arc::clone(&evaluation.query);
         let now_us = evaluation.now_us();
         let is_paged = evaluation.is_paged();
-        #[expect(clippy::expect_used, reason = "see `new`; no result is better than a wrong one")]
-        let chunk = self
-            .table
-            .chunk(span.chunk, query.inputs())
-            .expect("the table has all inputs");
+        let chunk = deciding.chunk(span.chunk)?;
         let mut key = Vec::with_capacity(64);
         // One more than the result holds, so that it learns its horizon.
         let candidates_max = evaluation.rows_max() + 1;
-        let is_full = evaluation.is_full();
-        let mut sieve = Sieve::of(&query);
-        while let Some(row) = span.next_row(&chunk) {
-            if is_full {
+        loop {
+            let (first, rows) = &mut self.left;
+            let Some(bit) = each_bit(*rows).next() else {
+                let word = span.next_word(&chunk)?;
+                // A full page has a next one if any object follows, so its last object is not skipped.
+                let last = word.1.checked_ilog2().filter(|_| is_paged).map_or(0, |bit| 1 << bit);
+                self.left = (word.0, sieve.take(evaluation, &chunk, word) | last);
+                continue;
+            };
+            if evaluation.is_full() {
                 self.spans.clear();
                 self.has_further = true;
-                break;
+                return None;
             }
-            let source = chunk.row(row);
+            *rows ^= 1 << bit;
+            let row = *first + bit;
+            let (source, position) = (chunk.row(row), (span.chunk, row));
             if chunk.knows(row) {
-                if let Some(place) = sieve.place_of(&chunk, row) {
-                    evaluation.insert(&Share::at(place), || source.topic(), &[]);
-                    continue;
-                }
                 let share = query.share_of((&source, Fit::Needed), now_us, candidates.horizon(), &mut key);
                 if share.place == Place::Beyond {
                     sieve.learn_beyond(&chunk, row);
@@ -119,14 +139,18 @@ impl Pass {
                 if !(is_row && is_paged) {
                     evaluation.insert(&share, || source.topic(), &key);
                     if is_row {
-                        candidates.insert(key.clone(), source.topic().to_owned(), candidates_max);
+                        candidates.insert(key.clone(), position, candidates_max);
                     }
+                    continue;
+                }
+                if let Some(values) = selected.and_then(|view| query.select_row(view.row(position))) {
+                    evaluation.insert(&share, || source.topic(), &key);
+                    evaluation.insert_row(key.clone(), source.topic().to_owned(), Some(values));
                     continue;
                 }
             }
             self.spans.push_front(span);
-            return Some(source.topic().to_owned());
+            return Some(source.topic());
         }
-        None
     }
 }

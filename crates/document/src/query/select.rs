@@ -1,12 +1,16 @@
 //! `select`: some paths of an object, in its own shape, and functions of it. It works on text, so numbers keep their digits.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use serde_json::value::RawValue;
 
 use super::{Field, Query};
+use crate::columns::Row;
 use crate::condition::{Findings, Scope};
-use crate::object::{Children, OWN_VALUE, push_quoted};
+use crate::datum::Datum;
+use crate::input::{Reading, Source};
+use crate::object::{OWN_VALUE, push_quoted};
 use crate::path::{Selector, SingularPath};
 use crate::{Input, Object, Path, Value};
 
@@ -26,38 +30,56 @@ pub struct Selection {
 #[derive(Debug, Default)]
 struct Names(Vec<(String, Names)>);
 
+/// The fields `json` and `computed` of an object in a result.
+pub(crate) type Selected = (String, Option<String>);
+
 impl Query {
-    /// The fields `json` and `computed` of `object` in the result.
-    pub(crate) fn select(&self, object: Object<'_>) -> (String, Option<String>) {
+    pub(crate) fn select(&self, object: Object<'_>) -> Selected {
         let folded = object.parse(&self.returned);
-        let Selection { names, functions, .. } = &self.selection;
-        let json = if self.selection.is_whole() {
-            Some(folded.json().to_owned())
-        } else if names.0.is_empty() {
-            None
-        } else {
-            names.of(&[folded.json()])
-        };
-        let computed = || {
-            folded.with_source(|source| {
-                let findings = &Findings::default();
-                let values = functions.iter().zip(&self.of_computed).filter_map(|(field, binding)| {
-                    let scope = Scope {
-                        source,
-                        binding,
-                        now_us: 0,
-                        ages_from_us: 0,
-                        findings,
-                    };
-                    Some((field.as_str().to_owned(), field.value(&scope).to_value()?))
-                });
-                Value::Object(values.collect()).to_string()
+        folded.with_source(|source| match self.selection.is_whole() {
+            true => (folded.json().to_owned(), self.computed(source)),
+            false => self.select_from(source, |input, _| source.json(input)),
+        })
+    }
+
+    /// `row` has the columns of [all inputs](Self::inputs_with_selected). `None` if one of them lacks its value.
+    pub(super) fn select_row<'a>(&'a self, row: Row<'_, 'a>) -> Option<Selected> {
+        row.knows(0..self.inputs.len()).then(|| {
+            self.select_from(&row, |input, column| match row.get(input, column) {
+                Datum::String(json) => Some(Cow::Borrowed(json)),
+                _ => None,
             })
-        };
-        (
-            json.unwrap_or_else(|| "{}".to_owned()),
-            (!functions.is_empty()).then(computed),
-        )
+        })
+    }
+
+    fn select_from<'a>(
+        &'a self,
+        source: &impl Source<'a>,
+        json_of: impl Fn(&Input, usize) -> Option<Cow<'a, str>>,
+    ) -> Selected {
+        let inputs = self.inputs.iter().enumerate().skip(self.deciding_count);
+        let mut values =
+            (inputs.filter(|(_, input)| input.reading == Reading::Json)).map(|(column, input)| json_of(input, column));
+        let mut json = String::with_capacity(64);
+        if !self.selection.names.push_fields(&mut values, &mut json) {
+            json.push_str("{}");
+        }
+        (json, self.computed(source))
+    }
+
+    fn computed<'a>(&'a self, source: &impl Source<'a>) -> Option<String> {
+        let (functions, findings) = (&self.selection.functions, &Findings::default());
+        let values = functions.iter().zip(&self.of_computed).filter_map(|(field, binding)| {
+            let scope = Scope {
+                source,
+                binding,
+                now_us: 0,
+                lapses: &[],
+                findings,
+            };
+            Some((field.as_str().to_owned(), field.value(&scope).to_value()?))
+        });
+        (!functions.is_empty()).then(|| Value::Object(values.collect()).to_string())
     }
 }
 
@@ -93,7 +115,7 @@ impl Selection {
         Ok(())
     }
 
-    fn is_whole(&self) -> bool {
+    pub(super) fn is_whole(&self) -> bool {
         self.has_whole || self.names.0.is_empty() && self.functions.is_empty()
     }
 
@@ -110,16 +132,17 @@ impl Selection {
         }
     }
 
-    /// `inputs` are those of its functions.
-    pub(super) fn children(&self, inputs: &[Input]) -> Children {
-        let mut children = Children::of(inputs);
-        if self.is_whole() {
-            children.add_all();
-        }
-        for (name, _) in &self.names.0 {
-            children.add_name(name);
-        }
-        children
+    /// One for each of its [`paths`](Self::paths).
+    pub(super) fn inputs(&self) -> impl Iterator<Item = Input> {
+        self.paths().into_iter().map(|names| Input {
+            // The whole object is returned as it is folded.
+            reading: if names.is_empty() {
+                Reading::Whole
+            } else {
+                Reading::Json
+            },
+            path: SingularPath::Payload(names.into_iter().map(Selector::Name).collect()),
+        })
     }
 }
 
@@ -154,26 +177,42 @@ impl Names {
         }
     }
 
-    /// The selected fields; `None` if there are none. `candidates` are the texts of a child and of a field with the same name, among
-    /// which it chooses as a [path](crate::lookup) does.
-    fn of(&self, candidates: &[&str]) -> Option<String> {
-        if self.0.is_empty() {
-            let is_simple = |json: &str| layers(json).last().is_none_or(|fields| fields.contains_key(OWN_VALUE));
-            let simple = candidates.iter().find(|json| candidates.len() == 1 || is_simple(json));
-            return simple.or(candidates.first()).map(|json| (*json).to_owned());
-        }
-        let layers = Vec::from_iter(candidates.iter().flat_map(|json| layers(json)));
-        let mut text = String::new();
+    /// Appends the object of these names, which takes one of the `values` for each path. Returns `false` if it would be empty.
+    fn push_fields<'a>(&self, values: &mut impl Iterator<Item = Option<Cow<'a, str>>>, text: &mut String) -> bool {
+        let start = text.len();
         for (name, within) in &self.0 {
-            let found = Vec::from_iter(layers.iter().filter_map(|fields| Some(fields.get(name)?.get())));
-            if let Some(value) = within.of(&found) {
-                text.push(if text.is_empty() { '{' } else { ',' });
-                push_quoted(name, &mut text);
-                text.extend([":", &value]);
+            let end = text.len();
+            text.push(if end == start { '{' } else { ',' });
+            push_quoted(name, text);
+            text.push(':');
+            let has_value = match within.0.is_empty() {
+                true => values.next().flatten().map(|json| text.push_str(&json)).is_some(),
+                false => within.push_fields(values, text),
+            };
+            if !has_value {
+                text.truncate(end);
             }
         }
-        (!text.is_empty()).then(|| text + "}")
+        let has_fields = text.len() > start;
+        if has_fields {
+            text.push('}');
+        }
+        has_fields
     }
+}
+
+/// The text at the path `names` in `json`, which is that of an object. Between a child and a field with the same name, it chooses as
+/// a [path](crate::lookup) does.
+pub(crate) fn selected_at(names: &[&str], json: &str) -> Option<String> {
+    let candidates = names.iter().fold(vec![json], |candidates, name| {
+        let layers = candidates.into_iter().flat_map(layers);
+        layers
+            .filter_map(|fields| Some(fields.get(*name).copied()?.get()))
+            .collect()
+    });
+    let is_simple = |json: &str| layers(json).last().is_none_or(|fields| fields.contains_key(OWN_VALUE));
+    let simple = candidates.iter().find(|json| candidates.len() == 1 || is_simple(json));
+    simple.or(candidates.first()).map(|json| (*json).to_owned())
 }
 
 /// The fields of `json`, and then those of its own value.

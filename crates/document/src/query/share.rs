@@ -44,21 +44,6 @@ pub(super) enum Doubt<'a> {
     TooLarge,
 }
 
-impl Share<'_> {
-    /// The share that a [sieve](super::sieve) has found. It is beyond the rows only by the number in its one field.
-    pub const fn at(place: Place) -> Self {
-        Self {
-            place,
-            doubt: None,
-            types: Types {
-                numbers: matches!(place, Place::Beyond) as u8,
-                strings: 0,
-            },
-            review_at_us: None,
-        }
-    }
-}
-
 impl Query {
     /// Writes the key of its place into `key`. `horizon` is the least rank that is [beyond](Place::Beyond) the rows.
     #[inline]
@@ -74,7 +59,7 @@ impl Query {
             source,
             binding: &self.of_condition,
             now_us,
-            ages_from_us: 0,
+            lapses: &[],
             findings: &findings,
         };
         let is_met = fit != Fit::Nothing
@@ -82,14 +67,12 @@ impl Query {
                 .condition
                 .as_ref()
                 .is_none_or(|condition| condition.is_met_in(&scope));
-        let is_cut = fit == Fit::Nothing || fit == Fit::Deciding && is_met && self.limit() > 0;
         let mut types = Types::default();
         let place = match is_met {
             false => Place::Outside,
-            true if is_cut => Place::Counted,
             true => self.place_of(&scope, horizon, key, &mut types),
         };
-        let doubt = match is_cut {
+        let doubt = match fit == Fit::Nothing {
             true => Some(Doubt::TooLarge),
             false => findings.mismatch.get().map(Doubt::Mismatch),
         };

@@ -37,6 +37,7 @@ fn with_object<T>(root: &str, topics: Option<&Topics>, work: impl FnOnce(Object<
         },
         payload: payload.as_bytes(),
         is_alert: false,
+        bytes: payload.len(),
     }));
     Object::new(root, &parts).map(work)
 }
@@ -97,9 +98,9 @@ impl Followed {
             roots.insert(root);
         }
         for root in &roots {
-            let children = self.query.deciding();
+            let reach = self.query.deciding();
             let folded =
-                [&before, &self.objects].map(|all| with_object(root, all.get(root), |object| object.parse(children)));
+                [&before, &self.objects].map(|all| with_object(root, all.get(root), |object| object.parse(reach)));
             self.live
                 .replace(folded.each_ref().map(Option::as_ref), now_us, |take| {
                     with_object(root, self.objects.get(root), take);

@@ -10,6 +10,7 @@ mod meanings;
 mod paths;
 mod queries;
 mod suite;
+mod tables;
 
 use std::borrow::Cow;
 

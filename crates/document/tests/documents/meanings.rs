@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use banyan_api::object::ObjectPage;
-use banyan_document::columns::{Rows, Table};
+use banyan_document::columns::Table;
 use banyan_document::query::{Evaluation, Field, Goal, Order, Pass, Query, Selection, TooLarge};
 use banyan_document::{Condition, Fields, Object, Parameters, Part};
 
@@ -29,12 +29,14 @@ fn answer(condition: &str, selected: &[&str], goal: Goal, topics: Topics<'_>) ->
         },
         payload: payload.as_bytes(),
         is_alert: topic.contains("/alerts/"),
+        bytes: payload.len(),
     }));
     let chunks = parts.chunk_by(|one, other| one.fields.topic[..1] == other.fields.topic[..1]);
     let objects = Vec::from_iter(chunks.map(|parts| Object::new(&parts[0].fields.topic[..1], parts).unwrap()));
 
     let mut scanned = Evaluation::new(Arc::clone(&query), NOW_US);
-    let (mut table, mut rows) = (Table::new(query.inputs()), Rows::new(query.inputs()));
+    let mut table = Table::new(query.inputs_with_selected().unwrap_or(query.inputs()));
+    let mut rows = table.new_rows(1);
     for object in &objects {
         scanned.add(*object).unwrap();
         rows.push(*object);
@@ -103,7 +105,7 @@ fn a_string_that_spells_a_number_is_that_number_beside_one() {
             "$.c in [24, 25] && $.n in ['25'] && $.n in $.list && '7' in $.list && !($.c in [26])",
             "$.c < $.max && $.max >= $.c",
             // Beside a string in quotes, and for `==`, two strings stay strings.
-            "$.c > '100' && $.c != '25.0' && text($.c) > text($.max) && $.v < $.c",
+            "$.c > '100' && $.c != '25.0' && text($.c) > text($.max) && text($.v) < text($.c)",
             "distance($.lat, 0, 52.52, 0) == 0 && age($) < $.c",
             "$.sim == $.id && $.sim != $.other && $.sim < $.other && $.sim == 8949020000123456782",
             "$.sim in [8949020000123456782] && !($.sim in [8949020000123456783]) && !($.other in ['8949020000123456782'])",

@@ -41,6 +41,7 @@ fn evaluate(query: Query, rows: &[(&str, &[u8], u64)]) -> Result<ObjectPage, Too
         },
         payload,
         is_alert: topic.contains("/alerts/"),
+        bytes: payload.len(),
     }));
     let root = |part: &Part<'_>| part.fields.topic.split('/').next().unwrap().to_owned();
     let mut evaluation = Evaluation::new(query.into(), NOW_US);
