@@ -36,10 +36,10 @@ use banyan_runtime::metrics::Families;
 use banyan_runtime::metrics::sample::{counter, gauge};
 use banyan_security::Refused;
 
-pub(crate) use self::columns::Columns;
+pub(crate) use self::columns::{Columns, Follower};
 use self::live::LiveQueries;
 pub use self::roots::Roots;
-pub(crate) use self::rows::{Needs, ObjectRows};
+pub(crate) use self::rows::{Needs, ObjectRows, SMALL_OBJECT_BYTES};
 use crate::layers::Layers;
 use crate::read::feeds::Feeds;
 use crate::read::lists::{ListError, Lists};

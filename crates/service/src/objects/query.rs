@@ -10,9 +10,9 @@ use banyan_budget::{Busy, PoolPermit};
 use banyan_core::party::PartyMember;
 use banyan_core::state::StateSnapshot;
 use banyan_core::topic::TopicName;
-use banyan_document::Object;
 use banyan_document::columns::Table;
 use banyan_document::query::{Evaluation, Pass};
+use banyan_document::{INPUTS_MAX, Input, Object};
 use banyan_runtime::blocking;
 use tokio::time::{Instant, timeout};
 
@@ -25,9 +25,11 @@ use crate::read::lists::{List, ListError, row_bytes};
 const SHORT_CHUNKS: usize = 8;
 /// Turns that a pass over columns takes with the permit of one page, and the approximate time of each.
 const SHORT_TURNS: usize = 32;
-const TURN_TIME: Duration = Duration::from_millis(10);
+pub(super) const TURN_TIME: Duration = Duration::from_millis(10);
 /// A page that is likely to be full within so many chunks does not ask for columns.
 const PAGE_CHUNKS_MAX: usize = 32;
+/// A query that returns more objects takes the selected paths from columns too.
+const READ_OBJECTS_MAX: usize = 256;
 /// A list of at most this size is evaluated in the task of its request, bytes.
 const INLINE_BYTES_MAX: usize = 4 * 1024;
 
@@ -88,6 +90,13 @@ impl Objects {
                 return Err(ListError::RulesChanged.into());
             }
         };
+        if evaluation.row_count() > READ_OBJECTS_MAX
+            && let Some(demand) = demand_of(list, roots, evaluation.query().inputs_with_selected())
+            && !self.columns.has(&demand)
+        {
+            // For the next page, and for the same question again.
+            self.columns.want(&demand);
+        }
         let next = continues_after.as_ref().map(|last| list.cursor(last, roots.levels));
         if let Some(last) = continues_after {
             list.confirm_branch(last, roots.levels);
@@ -107,7 +116,7 @@ impl Objects {
         empty: &Evaluation,
         tries: &mut Tries,
     ) -> Result<Attempt, QueryError> {
-        let mut demand = demand_of(list, roots, empty);
+        let mut demand = self.demand(list, roots, empty);
         let is_long = |demand: &mut Demand| {
             tries.has_waited || self.columns.is_eager() || self.columns.is_long(demand, empty.is_paged())
         };
@@ -163,6 +172,18 @@ impl Objects {
         Ok(Attempt::Done(Box::new((folder.evaluation, folder.continues_after))))
     }
 
+    /// The columns that would answer a query of `list`; `None` if only the store does.
+    pub(super) fn demand(&self, list: &List, roots: &Roots, empty: &Evaluation) -> Option<Demand> {
+        let query = empty.query();
+        let deciding = demand_of(list, roots, Some(query.inputs()))?;
+        let selected = query
+            .inputs_with_selected()
+            .filter(|_| query.limit() > READ_OBJECTS_MAX);
+        // No query waits for the selected columns alone.
+        let is_at_hand = |all: &Demand| self.columns.has(all) || !empty.is_paged() && !self.columns.has(&deciding);
+        (demand_of(list, roots, selected).filter(is_at_hand)).or_else(|| (!empty.takes_all()).then_some(deciding))
+    }
+
     fn long_permit(&self, list: &List, tries: &mut Tries) -> Result<PoolPermit, Busy> {
         let free = || self.budgets.queries.try_take(list.access());
         tries.permit.take().or_else(free).ok_or(Busy)
@@ -208,7 +229,6 @@ impl Objects {
             needs: Needs::of(evaluation.query()),
             pass: Pass::new(evaluation, table, &scope.root_filters(), after),
             snapshot,
-            last: None,
         };
         let pages = &self.budgets.pages;
         let mut permit = pages.take_soon(list.access()).await?;
@@ -231,20 +251,23 @@ impl Objects {
             }
         }
         let (evaluation, has_further) = reading.pass.finish();
-        let continues_after = if has_further { reading.last } else { None };
+        let last = evaluation.last_root().filter(|_| has_further);
+        // An empty first level is no topic.
+        let continues_after = last.and_then(|root| TopicName::parse(if root.is_empty() { "/" } else { root }).ok());
         Ok((evaluation, continues_after))
     }
 }
 
-/// The columns that would answer a query of `list`; `None` if only the store does.
-fn demand_of(list: &List, roots: &Roots, empty: &Evaluation) -> Option<Demand> {
+/// The columns of `inputs` for the objects of `list`.
+fn demand_of(list: &List, roots: &Roots, inputs: Option<&[Input]>) -> Option<Demand> {
+    let inputs = inputs.filter(|inputs| inputs.len() <= INPUTS_MAX)?;
     // The lists of another node, of `$SYS` and of histories are not in this node's state.
-    if list.snapshot()?.is_earlier() || empty.takes_all() {
+    if list.snapshot()?.is_earlier() {
         return None;
     }
     Some(Demand {
         scope: Scope::of(roots, list.readable())?,
-        inputs: empty.query().inputs().to_vec(),
+        inputs: inputs.to_vec(),
         party: list.access().party(),
     })
 }
@@ -254,8 +277,6 @@ struct Reading {
     pass: Pass,
     snapshot: StateSnapshot,
     needs: Needs,
-    /// A topic of the last object that was read.
-    last: Option<TopicName>,
 }
 
 impl Reading {
@@ -264,14 +285,12 @@ impl Reading {
         let due_at = Instant::now() + TURN_TIME;
         let mut row_count = 0;
         let read = |root: &str, take: &mut dyn FnMut(Object<'_>)| {
-            let rows = ObjectRows::read(ObjectRows::scan(&self.snapshot, root), root, &self.needs, usize::MAX);
-            let rows = rows.map_err(ListError::from)?;
+            let rows = ObjectRows::at(&self.snapshot, root, &self.needs).map_err(ListError::from)?;
             rows.with_object(root, |object| {
                 if let Some(object) = object {
                     take(object);
                 }
             });
-            self.last = rows.topic().cloned();
             row_count += rows.read_count;
             Ok::<_, QueryError>(())
         };

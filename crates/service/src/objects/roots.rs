@@ -36,6 +36,12 @@ impl Roots {
         }
     }
 
+    /// The filter of the roots.
+    pub(crate) fn filter(&self) -> &str {
+        let subtrees = self.subtrees.as_str();
+        subtrees.strip_suffix("/#").unwrap_or(subtrees)
+    }
+
     /// The root of the object that `topic`, a topic of the list, belongs to.
     pub(crate) fn root_of<'a>(&self, topic: &'a TopicName) -> &'a str {
         branch(topic, self.levels)

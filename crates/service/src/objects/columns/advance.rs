@@ -1,4 +1,4 @@
-//! Brings a table to another revision, by reading the objects that have changed in between.
+//! Brings a table to another revision. Most changed records replace their cells by themselves; the objects of the others are read.
 //!
 //! That revision may also be an earlier one: queries take their snapshots in one order, and reach the table in another.
 
@@ -6,13 +6,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use banyan_core::position::MessagePosition;
-use banyan_core::state::{ChangeRow, ChangeScan, StateSnapshot};
-use banyan_document::Children;
-use banyan_document::columns::{Rows, Table, compare_roots};
+use banyan_core::state::{ChangeScan, StateSnapshot};
+use banyan_document::columns::{Table, Written, compare_roots};
 
 use super::sets::Version;
 use super::{Columns, Scope};
-use crate::objects::rows::SMALL_ROW_BYTES;
+use crate::objects::rows::with_part;
 use crate::objects::{Needs, ObjectRows};
 use crate::read::lists::ListError;
 
@@ -56,7 +55,6 @@ pub(super) fn advance(
         return Ok(None);
     }
     let mut table = Table::clone(&version.table);
-    let watched = Children::of(table.inputs()).influencing(&Children::default());
     let reads_max = READS_MIN + table.row_count() / OBJECTS_PER_READ;
     let mut scan = ChangeScan::default();
     let mut position = Some(since);
@@ -68,8 +66,14 @@ pub(super) fn advance(
         change_count += changes.rows.len() + changes.passed_count / PASSED_PER_CHANGE;
         for change in &changes.rows {
             let root = scope.roots.root_of(&change.topic);
-            let is_watched = || watched.need(root.len(), change.topic.as_str());
-            if !is_forward || !is_small_overwrite(change, version.revision) || is_watched() {
+            let is_patched = is_forward
+                && change.record.as_ref().is_some_and(|record| {
+                    let is_created = record.created_revision() > version.revision;
+                    with_part(&change.topic, record, |part| {
+                        table.patch(Written { root, part, is_created }, target.revision)
+                    })
+                });
+            if !is_patched {
                 roots.insert(root.to_owned());
             }
         }
@@ -77,18 +81,11 @@ pub(super) fn advance(
         if effort == Effort::LessThanPass && (are_many || change_count > CHANGES_PER_READ * reads_max) {
             return Ok(None);
         }
-        if are_many || position.is_none() {
+        if are_many || position.is_none() && !roots.is_empty() {
             read_again(columns, &mut table, std::mem::take(&mut roots), target)?;
         }
     }
     Ok(Some(Arc::new(table)))
-}
-
-/// Whether `change` has neither added a topic since `revision`, nor removed one, nor made its object large.
-fn is_small_overwrite(change: &ChangeRow, revision: u64) -> bool {
-    (change.record.as_ref()).is_some_and(|record| {
-        record.created_revision() <= revision && change.topic.len() + record.as_bytes().len() <= SMALL_ROW_BYTES
-    })
 }
 
 fn read_again(
@@ -99,15 +96,15 @@ fn read_again(
 ) -> Result<(), ListError> {
     let mut roots = Vec::from_iter(roots);
     roots.sort_by(|one, other| compare_roots(one, other));
-    let mut rows = Rows::new(table.inputs());
-    let needs = Needs::only(rows.children());
+    let mut rows = table.new_rows(target.revision);
+    let needs = Needs::only(rows.reach());
     for root in &roots {
-        let object = ObjectRows::read(ObjectRows::scan(target, root), root, &needs, usize::MAX)?;
+        let object = ObjectRows::at(target, root, &needs)?;
         columns.counts.add_rows(object.read_count);
         object.add_to(&mut rows, root);
         if rows.is_full() {
             table.update(&rows);
-            rows = Rows::new(table.inputs());
+            rows = table.new_rows(target.revision);
         }
     }
     table.update(&rows);

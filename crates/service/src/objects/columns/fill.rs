@@ -69,6 +69,7 @@ impl Columns {
         let parts = Arc::new(Parts {
             columns: Arc::clone(self),
             id,
+            revision,
             tables: Mutex::new(Some(vec![table; scans.len()])),
             may_restart: may_restart.into(),
         });

@@ -13,10 +13,12 @@
 //! | `sets` | the tables, who uses their columns, and who gives way |
 //! | `fill`, `range` | the pass over the store, and one of its ranges, which processors read side by side |
 //! | `advance` | brings a table to another revision |
+//! | `follower` | the tables of a reader that passes from one to the next |
 //! | this one | what queries call |
 
 mod advance;
 mod fill;
+mod follower;
 mod range;
 mod scope;
 mod sets;
@@ -35,6 +37,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use self::advance::{Effort, advance};
+pub(crate) use self::follower::Follower;
 pub(super) use self::scope::Scope;
 use self::sets::{SetId, Sets, Version};
 use super::{QueryError, ScanCounts};
@@ -57,6 +60,7 @@ pub(crate) struct Columns {
 }
 
 /// The columns that a query needs.
+#[derive(Clone)]
 pub(super) struct Demand {
     pub scope: Scope,
     pub inputs: Vec<Input>,
@@ -117,6 +121,11 @@ impl Columns {
         version.table.count_within(&demand.scope.root_filters()) >= ROWS_MIN
     }
 
+    /// Whether a table serves `demand`.
+    pub(super) fn has(&self, demand: &Demand) -> bool {
+        self.sets.lock().find(demand).is_some()
+    }
+
     fn change<T>(&self, change: impl FnOnce(&mut Sets) -> T) -> T {
         let result = change(&mut self.sets.lock());
         self.changed.notify_waiters();
@@ -131,15 +140,22 @@ impl Columns {
         snapshot: &StateSnapshot,
         is_patient: bool,
     ) -> Result<Option<Arc<Table>>, QueryError> {
-        let Some((id, version, table_lock)) = self.sets.lock().use_for(demand) else {
+        let Some((id, table_lock)) = self.sets.lock().use_for(demand) else {
             return Ok(None);
         };
-        if version.revision == snapshot.revision {
-            return Ok(Some(version.table));
+        let known = || {
+            self.sets
+                .lock()
+                .at(id, snapshot.revision)
+                .filter(|table| demand.is_in(table))
+        };
+        if let Some(table) = known() {
+            return Ok(Some(table));
         }
-        // The former table must not stay in memory during the wait.
-        drop(version);
         let guard = table_lock.lock_owned().await;
+        if let Some(table) = known() {
+            return Ok(Some(table));
+        }
         let permit = self.budgets.pages.take_soon(&demand.party).await?;
         let columns = Arc::clone(self);
         let snapshot = snapshot.clone();
@@ -149,9 +165,8 @@ impl Columns {
             let _held = (guard, permit);
             columns.advance_set(id, &snapshot, effort)
         });
-        let table = advancing.await?;
         // A column may have been dropped meanwhile.
-        Ok(table.filter(|table| demand.inputs.iter().all(|input| table.bytes_of(Some(input)).is_some())))
+        Ok(advancing.await?.filter(|table| demand.is_in(table)))
     }
 
     /// Returns the table of a set at `snapshot`, and keeps it if it is newer. The caller holds the lock of the table. Blocks.
@@ -165,6 +180,9 @@ impl Columns {
             return Ok(None);
         };
         let advanced = advance(self, &scope, &version, snapshot, effort)?;
+        if let Some(table) = &advanced {
+            self.sets.lock().remember(id, snapshot.revision, table);
+        }
         if version.revision < snapshot.revision {
             let revision = snapshot.revision;
             let version = advanced.clone().map(|table| Version { table, revision });
@@ -184,6 +202,12 @@ impl Columns {
             id,
             inputs: demand.inputs.clone(),
         })
+    }
+}
+
+impl Demand {
+    fn is_in(&self, table: &Table) -> bool {
+        self.inputs.iter().all(|input| table.bytes_of(Some(input)).is_some())
     }
 }
 

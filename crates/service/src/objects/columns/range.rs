@@ -23,6 +23,8 @@ const TURN_BYTES: usize = 2 * 1024 * 1024;
 pub(super) struct Parts {
     pub columns: Arc<Columns>,
     pub id: SetId,
+    /// That of the snapshot which is read.
+    pub revision: u64,
     /// The table of each range; `None` once the pass is given up.
     pub tables: Mutex<Option<Vec<Table>>>,
     /// Whether it is given up if further columns are wanted, so that the next pass fills all. That ends with its first range.
@@ -42,6 +44,8 @@ pub(super) struct RangeReader {
     open: ObjectRows,
     stored_root: Vec<u8>,
     root_bytes: usize,
+    /// Whether it has a topic that no alert has written.
+    exists: bool,
 }
 
 impl Parts {
@@ -70,7 +74,7 @@ impl Parts {
             *guard = None;
             return None;
         }
-        Some(Rows::new(table.inputs()))
+        Some(table.new_rows(self.revision))
     }
 }
 
@@ -88,7 +92,7 @@ impl RangeReader {
         };
         let budgets = Arc::clone(&parts.columns.budgets);
         let mut reader = Self {
-            needs: Needs::only(rows.children()),
+            needs: Needs::only(rows.reach()),
             rows: Some(rows),
             parts,
             place,
@@ -96,6 +100,7 @@ impl RangeReader {
             open: ObjectRows::default(),
             stored_root: Vec::new(),
             root_bytes: 0,
+            exists: false,
         };
         while reader.rows.is_some() {
             let _permit = budgets.pages.take(&party).await;
@@ -126,24 +131,16 @@ impl RangeReader {
         if root != self.stored_root {
             self.close();
             root.clone_into(&mut self.stored_root);
-        } else if self.has_child() && !self.rows.as_ref().is_some_and(|rows| rows.children().need_level(level)) {
-            self.open.pass(row.bytes());
+        } else if self.exists && level.is_some_and(|level| !self.needs.deciding().needs_level(level)) {
             return Ok(());
         }
         let row = row.decode()?;
+        self.exists |= row.1.alert().is_none();
         if self.open.topic().is_none() {
             self.root_bytes = branch(&row.0, self.levels).len();
         }
         self.open.push(row, self.root_bytes, &self.needs);
         Ok(())
-    }
-
-    /// One topic shows that the object exists, and one beneath the root that its own value is in `.value`.
-    fn has_child(&self) -> bool {
-        self.open
-            .rows()
-            .last()
-            .is_some_and(|(topic, _)| topic.len() > self.root_bytes)
     }
 
     fn close(&mut self) {
@@ -155,5 +152,6 @@ impl RangeReader {
             }
         }
         self.open.clear();
+        self.exists = false;
     }
 }

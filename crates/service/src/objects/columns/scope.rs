@@ -27,7 +27,10 @@ pub(in crate::objects) struct Scope {
 impl Scope {
     /// The objects among `roots` that are `readable`; `None` if there are none, or if some are readable only in part.
     pub fn of(roots: &Roots, readable: &Readable) -> Option<Self> {
-        let subtrees = readable.filters()?;
+        Self::among(roots, readable.filters()?)
+    }
+
+    fn among(roots: &Roots, subtrees: &[TopicFilter]) -> Option<Self> {
         let is_whole = |filter: &TopicFilter| {
             filter.as_str().ends_with("/#") && filter.levels().count() == usize::from(roots.levels) + 1
         };
@@ -44,6 +47,11 @@ impl Scope {
             prefix_bytes: subtrees.iter().map(common_bytes).min()?,
             subtrees: subtrees.iter().map(TopicFilter::detach).collect(),
         })
+    }
+
+    /// All objects of `roots`; `None` for the deepest topics.
+    pub fn whole(roots: &Roots) -> Option<Self> {
+        Self::among(roots, std::slice::from_ref(&roots.subtrees))
     }
 
     pub fn root_filters(&self) -> Vec<&str> {

@@ -3,13 +3,14 @@
 //! A column counts in full for each of its parties. Beyond the limit, the party with the most gives way, its least recently used column
 //! first. A column is dropped when its last party has given way. One that is wanted or being filled is no exception.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use banyan_core::party::Party;
-use banyan_document::Input;
 use banyan_document::columns::Table;
+use banyan_document::{INPUTS_MAX, Input};
 use tokio::time::Instant;
 
 use super::{Demand, Scope};
@@ -21,7 +22,9 @@ const CROWDED_TIME: Duration = Duration::from_secs(60);
 /// Each column counts as this fraction of the limit beyond its size, which bounds their number.
 const ITEMS_MAX: usize = 16_384;
 /// The columns of one party in one table. Each makes the table slower to advance, also for other parties.
-const COLUMNS_OF_PARTY_MAX: usize = 128;
+const COLUMNS_OF_PARTY_MAX: usize = INPUTS_MAX;
+/// The tables of a set that are found again while a reader still has them.
+const RECENT_MAX: usize = 8;
 /// The parties that are recorded for one column.
 const HOLDERS_MAX: usize = 8;
 
@@ -42,6 +45,8 @@ pub(super) struct Sets {
 struct Set {
     scope: Scope,
     version: Option<Version>,
+    /// By revision, the latest last.
+    recent: VecDeque<(u64, Weak<Table>)>,
     /// The columns that the table has or should have; `None` stands for the roots.
     items: BTreeMap<Option<Input>, Item>,
     filler: Filler,
@@ -140,11 +145,11 @@ impl Sets {
     }
 
     /// As [`find`](Self::find), and counts as a use.
-    pub fn use_for(&mut self, demand: &Demand) -> Option<(SetId, Version, TableLock)> {
-        let (id, version) = self.find(demand)?;
+    pub fn use_for(&mut self, demand: &Demand) -> Option<(SetId, TableLock)> {
+        let (id, _) = self.find(demand)?;
         let set = self.by_id.get_mut(&id)?;
         set.hold(demand);
-        Some((id, version, Arc::clone(&set.table_lock)))
+        Some((id, Arc::clone(&set.table_lock)))
     }
 
     /// Adds the columns of `demand` to a set whose pass has not begun, or else to the set of its own scope. Also returns whether the
@@ -172,6 +177,7 @@ impl Sets {
         let set = self.by_id.entry(id).or_insert_with(|| Set {
             scope: demand.scope.clone(),
             version: None,
+            recent: VecDeque::new(),
             items: BTreeMap::new(),
             filler: Filler::Absent,
             table_lock: TableLock::default(),
@@ -209,6 +215,22 @@ impl Sets {
 
     pub fn get(&self, id: SetId) -> Option<(Scope, Option<Version>)> {
         self.by_id.get(&id).map(|set| (set.scope.clone(), set.version.clone()))
+    }
+
+    /// The table of a set at `revision`, if that needs no advance.
+    pub fn at(&self, id: SetId, revision: u64) -> Option<Arc<Table>> {
+        let set = self.by_id.get(&id)?;
+        let present = set.version.as_ref().filter(|version| version.revision == revision);
+        let recent = || set.recent.iter().rfind(|(other, _)| *other == revision)?.1.upgrade();
+        present.map(|version| Arc::clone(&version.table)).or_else(recent)
+    }
+
+    /// Lets [`at`](Self::at) find `table`.
+    pub fn remember(&mut self, id: SetId, revision: u64, table: &Arc<Table>) {
+        if let Some(set) = self.by_id.get_mut(&id) {
+            set.recent.drain(..set.recent.len().saturating_sub(RECENT_MAX - 1));
+            set.recent.push_back((revision, Arc::downgrade(table)));
+        }
     }
 
     /// Replaces the table of a set. Without one, its next pass fills all its columns.
@@ -316,7 +338,7 @@ impl Sets {
 
     /// Lets one party give way although there is room, and forgives it.
     pub fn drop_one(&mut self) {
-        self.give_way();
+        self.give_way(1);
         self.crowded_at.clear();
     }
 
@@ -336,29 +358,47 @@ impl Sets {
     }
 
     fn make_room(&mut self) {
-        while self.items().map(|item| self.weight(item)).sum::<usize>() > self.bytes_max {
-            if self.give_way().is_none() {
+        loop {
+            let weight: usize = self.items().map(|item| self.weight(item)).sum();
+            if weight <= self.bytes_max || !self.give_way(weight - self.bytes_max) {
                 break;
             }
         }
     }
 
-    /// Takes one column from the party with the most.
-    fn give_way(&mut self) -> Option<()> {
-        let mut totals = BTreeMap::<Party, usize>::new();
-        for item in self.items() {
-            for (party, _) in &item.holders {
-                *totals.entry(*party).or_default() += self.weight(item);
+    /// Takes columns, each from the party with the most, until so much `weight` has no party. Returns whether it has taken any.
+    fn give_way(&mut self, mut weight: usize) -> bool {
+        let mut held = BTreeMap::<Party, Vec<_>>::new();
+        for (id, set) in &self.by_id {
+            for (input, item) in &set.items {
+                for (party, used_at) in &item.holders {
+                    let column = (*used_at, input.is_none(), input.clone(), *id, self.weight(item));
+                    held.entry(*party).or_default().push(Reverse(column));
+                }
             }
         }
-        let (party, _) = totals.into_iter().max_by_key(|(_, total)| *total)?;
-        let held = (self.by_id.iter()).flat_map(|(id, set)| set.held_by(party).map(move |held| (held, *id)));
-        let (input, id) = held.min().map(|((.., input), id)| (input.clone(), id))?;
-        self.release(id, &input, party);
-        if !self.by_id.get_mut(&id)?.settle() {
-            self.by_id.remove(&id);
+        let mut parties = BinaryHeap::new();
+        for (party, columns) in &mut held {
+            columns.sort();
+            parties.push((columns.iter().map(|Reverse(column)| column.4).sum::<usize>(), *party));
         }
-        Some(())
+        let mut changed = BTreeSet::new();
+        while weight > 0
+            && let Some((total, party)) = parties.pop()
+        {
+            let Some(Reverse((.., input, id, own))) = held.get_mut(&party).and_then(Vec::pop) else {
+                continue;
+            };
+            parties.push((total - own, party));
+            self.release(id, &input, party);
+            changed.insert(id);
+            let item = self.by_id.get(&id).and_then(|set| set.items.get(&input));
+            if item.is_none_or(|item| item.holders.is_empty()) {
+                weight = weight.saturating_sub(own);
+            }
+        }
+        self.by_id.retain(|id, set| !changed.contains(id) || set.settle());
+        !changed.is_empty()
     }
 
     fn release(&mut self, id: SetId, input: &Option<Input>, party: Party) {

@@ -1,6 +1,6 @@
 //! Finds the objects that have changed between two snapshots, and reads each as it was and as it is.
 //!
-//! A new value of a topic that the query does not [watch](Evaluation::watched) does not count as a change.
+//! A new value of a topic that the query does not [need](Needs::include) does not count as a change.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use banyan_core::position::MessagePosition;
 use banyan_core::state::{ChangeScan, StateSnapshot};
 use banyan_core::topic::{TopicFilter, TopicName};
 use banyan_document::query::Evaluation;
-use banyan_document::{Children, Folded};
+use banyan_document::{Folded, Reach};
 use banyan_security::Readable;
 
 use super::snapshots::TimedSnapshot;
@@ -31,9 +31,8 @@ const SHARED_TURNS_MAX: usize = 8;
 const SPARSE_CHANGES_MAX: usize = 64;
 /// With more changed objects, a scan is cheaper or not much dearer, and needs less memory.
 const ROOTS_MAX: usize = 64 * 1024;
-/// Size of the rows up to which an object is parsed once for all queries, and beyond which only a scan reads it.
+/// Size of the rows up to which an object is parsed once for all queries.
 const SHARED_BYTES_MAX: usize = 16 * 1024;
-const READ_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Size of a changed record that is held until its object is read, and the memory of a change without its texts.
 const WRITE_BYTES_MAX: usize = 2 * 1024;
 const CHANGE_BYTES: usize = 384;
@@ -44,10 +43,9 @@ pub(super) struct StepKey {
     subtrees: TopicFilter,
     /// The readable parts of the `subtrees`.
     among: Option<Vec<TopicFilter>>,
-    /// The children to parse.
-    deciding: Children,
-    /// See [`Evaluation::watched`].
-    watched: Children,
+    /// What is parsed, and what is returned.
+    deciding: Reach,
+    returned: Reach,
 }
 
 /// The objects and topics that a query reads.
@@ -192,10 +190,7 @@ impl ChangedReader {
             && !self.is_flooded
             && let Some((root, writes)) = self.roots.pop_first()
         {
-            let Some((before, after)) = self.read_both(&root, writes)? else {
-                self.is_flooded = true;
-                break;
-            };
+            let (before, after) = self.read_both(&root, writes)?;
             done += weight(1, before.read_bytes + after.read_bytes);
             let parse = |rows: &ObjectRows| {
                 rows.with_object(&root, |object| Some(object?.parse(&self.scope.step_key.deciding)))
@@ -220,17 +215,14 @@ impl ChangedReader {
     }
 
     /// Opening a range is most of the cost of a small object. So its later rows are the earlier ones with the `writes`.
-    fn read_both(&mut self, root: &str, writes: NewRecords) -> Result<Option<(ObjectRows, ObjectRows)>, QueryError> {
+    fn read_both(&mut self, root: &str, writes: NewRecords) -> Result<(ObjectRows, ObjectRows), QueryError> {
         let [from, to] = &self.snapshots;
         let mut read = |snapshot: &TimedSnapshot| self.scope.read(&snapshot.state, root, &mut self.row_count);
-        let Some(before) = read(from)? else { return Ok(None) };
-        let writes = match writes {
-            // A large object may not have kept all its rows.
-            Some(writes) if before.read_bytes <= SHARED_BYTES_MAX => writes,
-            _ => return Ok(read(to)?.map(|after| (before, after))),
+        let before = read(from)?;
+        let Some((earlier, writes)) = before.all_rows().zip(writes) else {
+            return Ok((before, read(to)?));
         };
-        let earlier = before
-            .rows()
+        let earlier = earlier
             .iter()
             .map(|(topic, record)| (topic.clone(), Some(record.clone())));
         let mut latest = BTreeMap::new();
@@ -241,7 +233,7 @@ impl ChangedReader {
                 after.push((topic, record), root.len(), &self.scope.needs);
             }
         }
-        Ok(Some((before, after)))
+        Ok((before, after))
     }
 
     /// Returns the weight of its work, which is less than a turn's only after the last change.
@@ -271,7 +263,7 @@ impl ChangedReader {
                 let root = roots.root_of(&change.topic);
                 let is_overwritten =
                     (change.record.as_ref()).is_some_and(|record| record.created_revision() <= former.revision);
-                if is_overwritten && !self.scope.step_key.watched.need(root.len(), change.topic.as_str()) {
+                if is_overwritten && !self.scope.needs.include(root.len(), &change.topic) {
                     continue;
                 }
                 let writes = self.roots.entry(root.to_owned()).or_insert(Some(Vec::new()));
@@ -298,7 +290,7 @@ impl Scope {
                 subtrees: roots.subtrees.clone(),
                 among: readable.among().map(<[_]>::to_vec),
                 deciding: evaluation.query().deciding().clone(),
-                watched: evaluation.watched(),
+                returned: evaluation.query().returned().clone(),
             }),
             needs: Needs::of(evaluation.query()),
             roots,
@@ -307,16 +299,12 @@ impl Scope {
         }
     }
 
-    /// `None` if the object takes too long to read.
-    fn read(
-        &self,
-        snapshot: &StateSnapshot,
-        root: &str,
-        row_count: &mut u64,
-    ) -> Result<Option<ObjectRows>, QueryError> {
+    /// Adds the number of its topics to `row_count`.
+    pub fn read(&self, snapshot: &StateSnapshot, root: &str, row_count: &mut u64) -> Result<ObjectRows, QueryError> {
         let scan = self.readable.narrow(ObjectRows::scan(snapshot, root));
-        let rows = ObjectRows::read(scan, root, &self.needs, READ_BYTES_MAX).map_err(ListError::from)?;
+        let rows = ObjectRows::default().read(scan, root, &self.needs, |(topic, _)| self.readable.contains(topic));
+        let rows = rows.map_err(ListError::from)?;
         *row_count += rows.read_count;
-        Ok(Some(rows).filter(|rows| rows.read_bytes <= READ_BYTES_MAX))
+        Ok(rows)
     }
 }

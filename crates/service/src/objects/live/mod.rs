@@ -11,7 +11,7 @@
 //! | module | responsibility |
 //! |---|---|
 //! | `snapshots` | the snapshots and steps that queries share |
-//! | `changed` | the objects that have changed between two snapshots |
+//! | `changed` | the objects that have changed between two snapshots, for a query without columns |
 //! | `refresh` | the incremental refresh from one snapshot to the next |
 //! | this one | [`LiveQuery`]: waiting, permits, rights and memory |
 
@@ -37,7 +37,7 @@ use self::changed::Scope;
 use self::refresh::Current;
 use self::snapshots::RecentSnapshots;
 use super::query::{Attempt, Tries};
-use super::{Objects, QueryError, Roots};
+use super::{Follower, Objects, QueryError, Roots};
 use crate::read::lists::ListError;
 
 /// Interval at which a result without changes follows the clock, and releases its snapshot.
@@ -243,12 +243,16 @@ impl LiveQuery {
         };
         self.scan_at = Instant::now() + begun.elapsed().min(SCAN_PAUSE_MAX);
         let scope = Arc::new(Scope::new(self.roots.clone(), (readable, watch), &evaluation));
-        Ok(Some(Current {
+        let mut current = Current {
+            follower: (self.objects.demand(&list, &self.roots, &evaluation)).map(Follower::new),
+            table: None,
             evaluation,
             scope,
             snapshot,
             snapshots,
-        }))
+        };
+        current.follow_table(&self.objects).await;
+        Ok(Some(current))
     }
 
     /// Waits for a change or a tick, and returns the result after it; `None` if only a scan finds that.

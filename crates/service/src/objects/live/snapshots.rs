@@ -14,8 +14,10 @@ use tokio::time::Instant;
 use super::changed::{Changed, StepKey};
 use crate::objects::Objects;
 
-/// Shortest time between two snapshots. The changes within it cost each object one evaluation.
-const INTERVAL: Duration = Duration::from_millis(100);
+/// The time between two snapshots, for each query of the node and at its bounds. The changes within it cost each object one evaluation.
+const INTERVAL_OF_QUERY: Duration = Duration::from_millis(1);
+const INTERVAL_MIN: Duration = Duration::from_millis(20);
+const INTERVAL_MAX: Duration = Duration::from_millis(100);
 /// Longest time by which a query can lag, as after its scan, and still share the steps of the others.
 const KEPT_TIME: Duration = Duration::from_secs(10);
 /// Memory of the steps at which the oldest snapshots are given up. The rest of their budget is for the steps that are being read.
@@ -52,8 +54,14 @@ impl RecentSnapshots {
             if latest.state.revision >= revision_min {
                 return latest;
             }
-            tokio::time::sleep_until(latest.taken_at + INTERVAL).await;
+            tokio::time::sleep_until(latest.taken_at + interval(objects)).await;
         }
+    }
+
+    /// Returns the latest snapshot after `former`.
+    pub async fn later_than(&self, objects: &Objects, former: &TimedSnapshot) -> Arc<TimedSnapshot> {
+        tokio::time::sleep_until(former.taken_at + interval(objects)).await;
+        self.present(objects, former.state.revision).await
     }
 
     /// Returns the snapshot at which a query continues, and the step to it if others can share that. The query is at `former`, and its
@@ -76,7 +84,7 @@ impl RecentSnapshots {
         else {
             return (self.present(objects, former.state.revision).await, None);
         };
-        tokio::time::sleep_until(from.taken_at + INTERVAL).await;
+        tokio::time::sleep_until(from.taken_at + interval(objects)).await;
         let latest = self.latest(objects);
         let recent = self.recent.lock();
         let mut later = recent.iter().skip_while(|snapshot| !Arc::ptr_eq(snapshot, &from));
@@ -92,7 +100,7 @@ impl RecentSnapshots {
 
     fn latest(&self, objects: &Objects) -> Arc<TimedSnapshot> {
         let mut recent = self.recent.lock();
-        if let Some(latest) = recent.back().filter(|latest| latest.age() < INTERVAL) {
+        if let Some(latest) = recent.back().filter(|latest| latest.age() < interval(objects)) {
             return Arc::clone(latest);
         }
         let is_old = |oldest: &mut Arc<TimedSnapshot>| {
@@ -117,6 +125,12 @@ impl RecentSnapshots {
         recent.push_back(Arc::clone(&snapshot));
         snapshot
     }
+}
+
+/// Each snapshot wakes each query whose topics have changed.
+fn interval(objects: &Objects) -> Duration {
+    let count = u32::try_from(objects.live.count.read()).unwrap_or(u32::MAX);
+    (INTERVAL_OF_QUERY * count).clamp(INTERVAL_MIN, INTERVAL_MAX)
 }
 
 impl TimedSnapshot {

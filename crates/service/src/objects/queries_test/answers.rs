@@ -127,9 +127,14 @@ async fn a_large_object_is_a_doubt_of_the_queries_that_need_its_large_topics() {
         topics(&ask(&[], ordered("$.level", true, 1)).await.unwrap()),
         ["d/small"]
     );
+    assert_eq!(
+        ask(&[], ordered("$.level", true, 1)).await.unwrap().mismatched,
+        0,
+        "it is not returned"
+    );
     for (question, count) in [
-        (query("", &[], ordered("$.level", false, 1)), 2),
-        (query("!$.log", &[], ordered("topic", false, 1)), 1),
+        (query("", &[], ordered("$.level", false, 2)), 2),
+        (query("$.log != 1", &[], ordered("topic", false, 1)), 1),
     ] {
         let page = node.ask(&Access::free(), "d/+", question).await.unwrap();
         assert_eq!(

@@ -7,7 +7,7 @@ use banyan_api::object::OBJECT_BYTES_MAX;
 use banyan_core::command::{ChangeHistory, Condition as Precondition, DeleteFilter, HistoryDefinition, Put};
 use banyan_core::state::StateSnapshot;
 use banyan_core::store::Direction;
-use banyan_document::{Fit, Object, Part};
+use banyan_document::{Fit, Need, Object, Part, Reach};
 use banyan_testing::replica::put;
 use futures_util::future::join_all;
 use rand::rngs::StdRng;
@@ -108,10 +108,12 @@ fn plain_fold(snapshot: &StateSnapshot, access: &Access, filter: &str, mut evalu
         && let Some(rows) = objects.next()
     {
         let root = roots.root_of(&rows[0].0);
-        let size_of = |children: &[&banyan_document::Children]| {
-            let needed = rows
-                .iter()
-                .filter(|(topic, _)| children.iter().any(|one| one.need(root.len(), topic.as_str())));
+        let size_of = |reaches: &[&Reach]| {
+            let needed = rows.iter().filter(|(topic, _)| {
+                reaches
+                    .iter()
+                    .any(|one| one.need(root.len(), topic.as_str()) == Need::Value)
+            });
             needed.map(crate::read::lists::row_bytes).sum::<usize>()
         };
         let (deciding, returned) = (evaluation.query().deciding(), evaluation.query().returned());
@@ -125,6 +127,7 @@ fn plain_fold(snapshot: &StateSnapshot, access: &Access, filter: &str, mut evalu
             fields: banyan_index::fields(topic, record, metadata),
             payload: record.payload_bytes(),
             is_alert: false,
+            bytes: 0,
         }));
         evaluation.add(Object::new(root, &parts).unwrap().cut_to(fit)).unwrap();
     }
@@ -135,7 +138,7 @@ fn plain_fold(snapshot: &StateSnapshot, access: &Access, filter: &str, mut evalu
 
 impl Node {
     /// With a fleet of `count` devices, which makes each query long.
-    async fn with_fleet(count: usize) -> Self {
+    pub(super) async fn with_fleet(count: usize) -> Self {
         let node = Self::start().await;
         let value = |device| json!({ "n": device % 100, "serial": format!("s{device}"), "model": device % 3 });
         for first in (0..count).step_by(100) {
@@ -283,8 +286,8 @@ async fn queries_that_begin_together_share_one_pass_and_later_ones_read_only_wha
         .ask(&all, "d/+/+", query("", &[], ordered("$.state.n", true, 1)))
         .await;
     assert_eq!(topics(&first.unwrap()), ["d/1/1099"]);
-    // Three topics of changed objects, and the two first objects.
-    assert_eq!((node.row_count() - rows, node.scan_count()), (5, 1));
+    // The two first objects. Each change has replaced its cells by itself.
+    assert_eq!((node.row_count() - rows, node.scan_count()), (2, 1));
 }
 
 #[tokio::test(start_paused = true)]
@@ -329,4 +332,49 @@ async fn lack_of_time_is_temporary_and_small_queries_go_on_meanwhile() {
         (node.count(&all, "d/+/+", "$.state.n < 1").await, node.scan_count()),
         (30, scan_count)
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_work_for_a_large_object_follows_what_is_read_of_it() {
+    let (node, all) = (Node::with_fleet(3_000).await, Access::free());
+    let picture = |number| (format!("d/1/1/camera/pictures/{number}"), json!("x".repeat(200_000)));
+    node.put_each((0..30).map(picture)).await;
+    node.put("d/1/1/camera/battery", 5).await;
+    let condition = "$.camera.battery < 9 && $.camera.pictures && age($) < 60 && $.state.n == 1";
+    assert_eq!(node.count(&all, "d/+/+", condition).await, 1);
+    let rows = node.row_count();
+    node.put_each((25..35).map(picture)).await;
+    assert_eq!(node.count(&all, "d/+/+", condition).await, 1);
+    assert_eq!(node.row_count(), rows, "a new picture needs no other topic");
+    let first = query(
+        "$.camera.battery",
+        &["$.state.n", "$.camera.battery"],
+        ordered("$.state.n", false, 1),
+    );
+    node.count(&all, "d/+/+", "$.camera.battery && $.state.n").await;
+    let rows = node.row_count();
+    let page = node.ask(&all, "d/+/+", first).await.unwrap();
+    assert_eq!(
+        json!(page.items[0].json),
+        json!({ "state": { "n": 1 }, "camera": { "battery": 5 } })
+    );
+    assert!(node.row_count() - rows <= 3, "{}", node.row_count() - rows);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_repeated_question_takes_many_selected_values_from_columns() {
+    let (node, all) = (Node::with_fleet(3_000).await, Access::free());
+    for condition in ["", "$.state.model == 1"] {
+        let ask = || {
+            node.ask(
+                &all,
+                "d/+/+",
+                query(condition, &["$.state.serial"], Goal::Page { limit: 900 }),
+            )
+        };
+        let first = json!(ask().await.unwrap().items);
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        let rows = node.row_count();
+        assert_eq!((json!(ask().await.unwrap().items), node.row_count()), (first, rows));
+    }
 }

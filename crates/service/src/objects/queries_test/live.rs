@@ -199,13 +199,13 @@ async fn an_object_is_a_doubt_while_the_topics_that_the_query_needs_exceed_the_l
     node.put_each(oversized("d/a/log")).await;
     node.put("d/a/state", json!({"level": 2})).await;
     assert_eq!(follower.next_object().await, json!({"state": {"level": 2}}));
-    node.put_each(oversized("d/a/state")).await;
+    node.put_each(oversized("d/a/state/level")).await;
     let result = follower.next().await;
     assert_eq!(
         (result.items.len(), result.mismatched, &*result.doubts[0].topic),
         (0, 1, "d/a")
     );
-    node.delete("d/a/state/0").await;
+    node.delete("d/a/state/level/0").await;
     assert_eq!(follower.next_object().await, json!({"state": {"level": 2}}));
     assert!(follower.result.doubts.is_empty());
 }
@@ -230,4 +230,23 @@ async fn a_result_takes_memory_until_it_is_dropped_and_none_begins_without_room(
     }));
     let refused = node.try_follow(&ann, "d/+", query("", &[], PAGE)).err();
     assert_matches!(refused, Some(QueryError::Full));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_live_query_follows_a_table_without_reading_and_goes_on_without_one() {
+    let node = Node::with_fleet(3_000).await;
+    let mut low = node.follow("d/+/+", query("$.state.n < 1", &[], Goal::Count)).await;
+    let mut models = node
+        .follow("d/+/+", query("$.state.model == 7", &[], Goal::Count))
+        .await;
+    let (rows, scans) = (node.row_count(), node.scan_count());
+    node.put("d/1/1/state", json!({ "n": 0, "model": 7 })).await;
+    assert_eq!([low.next_count().await, models.next_count().await], [31, 1]);
+    assert_eq!((node.row_count(), node.scan_count()), (rows, scans));
+
+    node.service.objects().columns.trim(0);
+    node.put("d/1/3/state", json!({ "n": 0 })).await;
+    assert_eq!(low.next_count().await, 32);
+    node.delete("d/1/1/state").await;
+    assert_eq!([low.next_count().await, models.next_count().await], [31, 0]);
 }
