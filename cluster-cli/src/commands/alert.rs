@@ -229,6 +229,7 @@ fn show(alert: &Alert, client: &Client, output: &mut Output<'_>) -> Result<(), C
         ("node", alert.node.map(|node| node.to_string())),
         ("lag", Some(duration(progress.lag_s))),
         ("raised", Some(count_text(alert.raised))),
+        ("unknown", Some(count_text(progress.unknown))),
         ("pending", Some(count_text(alert.pending))),
         ("mismatched", Some(count_text(progress.mismatched))),
     ];
@@ -273,7 +274,7 @@ fn raised(alerts: &RaisedAlerts, output: &mut Output<'_>) -> Result<(), CliError
             item.since.clone(),
             item.alert.clone(),
             item.object.clone(),
-            shorten(&values, 80),
+            [if item.unknown { "(unknown) " } else { "" }, &shorten(&values, 80)].concat(),
         ]
     });
     output.table(["SINCE", "ALERT", "OBJECT", "VALUES"], rows.collect())

@@ -3,11 +3,11 @@
 use strum::{VariantArray, VariantNames};
 
 use self::AlarmKind::{
-    AlertBehind, ClockSkew, Damaged, DeadLetters, DiskSlow, DiskSpace, Divergence, Expiring, GroupStuck, HistoryShort,
-    InsecurePeers, Lagging, LateWrites, LinkDisplaced, LinkLoop, LoginDefault, LoginService, MembersDiffer,
-    MessagesDropped, Misspelled, NetworkSlow, NoQuorum, NotKept, OtherCluster, PausedByRestore, Repaired,
-    RulesUnenforced, RunningOut, SettingsDiffer, SinkBehind, SinkGap, SinkProxy, SourceFailing, SourceGap, SyncFailing,
-    Takeovers, TimeAhead, Unreachable, ViewBehind, WritesDropped, WritesRefused,
+    AlertBehind, AlertUnknown, ClockSkew, Damaged, DeadLetters, DiskSlow, DiskSpace, Divergence, Expiring, GroupStuck,
+    HistoryShort, InsecurePeers, Lagging, LateWrites, LinkDisplaced, LinkLoop, LoginDefault, LoginService,
+    MembersDiffer, MessagesDropped, Misspelled, NetworkSlow, NoQuorum, NotKept, OtherCluster, PausedByRestore,
+    Repaired, RulesUnenforced, RunningOut, SettingsDiffer, SinkBehind, SinkGap, SinkProxy, SourceFailing, SourceGap,
+    SyncFailing, Takeovers, TimeAhead, Unreachable, ViewBehind, WritesDropped, WritesRefused,
 };
 
 /// A kind of alarm, ordered by severity, the most severe first.
@@ -96,6 +96,8 @@ pub enum AlarmKind {
     SyncFailing,
     /// The writes of a client keep losing by their timestamps.
     LateWrites,
+    /// An alert stays raised for objects that it cannot judge.
+    AlertUnknown,
 }
 
 impl AlarmKind {
@@ -109,7 +111,7 @@ impl AlarmKind {
     pub const fn is_notice(self) -> bool {
         matches!(
             self,
-            PausedByRestore | Repaired | HistoryShort | SyncFailing | LateWrites
+            PausedByRestore | Repaired | HistoryShort | SyncFailing | LateWrites | AlertUnknown
         )
     }
 
@@ -253,6 +255,10 @@ impl AlarmKind {
                  far as its queue permits."
             }
             AlertBehind => "An alert cannot run, or is more than 30 s behind. Its topics are written and deleted late.",
+            AlertUnknown => {
+                "A value that has raised an alert is now missing, expired, null or unreadable. The alert stays raised, because nothing \
+                 shows that its cause has ended."
+            }
             DeadLetters => {
                 "A sink or a group has given up messages, and has stored them as dead letters. They are not lost, and later \
                  messages go on."
@@ -425,6 +431,10 @@ impl AlarmKind {
             AlertBehind => {
                 "banyanctl alert show NAME has the error, the lag and the node. Narrow the filter, simplify the condition, or give that \
                  node more CPU; the alarm then clears by itself."
+            }
+            AlertUnknown => {
+                "banyanctl alert raised NAME marks the objects. Repair their devices, or delete their alert topics; the notice then \
+                 clears by itself."
             }
             DeadLetters => {
                 "Find them with banyanctl sink show NAME or group show NAME; each names its cause. Repair the receiver, and run \

@@ -68,8 +68,11 @@ pub struct AlertProgress {
     pub error: Option<String>,
     /// Whether it has not yet judged all objects since it was set.
     pub starting: bool,
-    /// The number of objects that cannot be judged. They keep their state.
+    /// The number of objects with a value of another type or size than its conditions expect.
     pub mismatched: u64,
+    /// The number of objects for which it stays raised only because a value that has raised it is missing or unreadable.
+    #[serde(default)]
+    pub unknown: u64,
     /// Seconds by which it is behind; 0 if they are fewer than 2.
     pub lag_s: u64,
 }
@@ -94,6 +97,9 @@ pub struct RaisedAlert {
     pub topic: String,
     /// When the condition began to hold, such as `2027-01-04T08:12:00Z`.
     pub since: String,
+    /// Whether it stays raised only because a value that has raised it is missing or unreadable. Deleting the alert topic clears it.
+    #[serde(default)]
+    pub unknown: bool,
     /// The selected paths when the topic was written, in the shape of the object; `null` if they exceeded 16 KiB.
     pub values: Box<RawValue>,
     /// The selected functions, each under its own text.

@@ -20,6 +20,7 @@
 //! | `early` | events of QoS 0 that wait for an earlier write |
 //! | `lagging` | filling the outboxes of lagging connections |
 //! | `watches` | positions of recent changes by filter, for change feeds |
+//! | `recent` | the last entries, for alerts |
 //! | `roots` | the first levels in which events were seen |
 //! | `taps` | samples of messages, for observers without a session |
 //! | `status`, `traffic` | the node's `$SYS` topics, and the counters behind them |
@@ -35,6 +36,7 @@ mod index;
 mod lagging;
 mod message;
 mod outbox;
+mod recent;
 mod roots;
 mod shares;
 mod status;
@@ -67,6 +69,7 @@ use self::index::Index;
 pub use self::lagging::CatchUpOrder;
 pub use self::message::{MARKER_TOPIC, Marker, Message, qos_of, send_retained};
 pub use self::outbox::{Closing, Delivery, Item, Outbox, Workload};
+pub use self::recent::Recent;
 pub use self::taps::{Tap, TapCounts, Taps};
 pub use self::traffic::{Traffic, TrafficCounts};
 pub use self::watches::{ChangeWatch, Watches};
@@ -94,6 +97,7 @@ pub struct Broker {
     traffic: Traffic,
     taps: Taps,
     watches: Watches,
+    recent: Recent,
     budgets: Arc<Budgets>,
     /// The last published status of this node, by topic.
     status: Mutex<BTreeMap<TopicName, Bytes>>,
@@ -122,6 +126,7 @@ impl Broker {
             traffic: Traffic::default(),
             taps: Taps::default(),
             watches: Watches::default(),
+            recent: Recent::default(),
             budgets: Arc::default(),
             status: Mutex::default(),
         }
@@ -137,6 +142,7 @@ impl Broker {
     pub fn start_after(&self, revision: u64) {
         self.index.lock().dispatched(revision);
         self.watches.skip_through(revision);
+        self.recent.skip_through(revision);
     }
 
     /// Registers a connection, so that it can be found and closed.
@@ -222,6 +228,12 @@ impl Broker {
     #[must_use]
     pub fn watches(&self) -> &Watches {
         &self.watches
+    }
+
+    /// The entries that were dispatched last.
+    #[must_use]
+    pub fn recent(&self) -> &Recent {
+        &self.recent
     }
 
     /// The taps of message streams.
@@ -454,6 +466,7 @@ impl Broker {
                     self.skip_through(revision, has_events);
                     self.taps.skip();
                     self.watches.skip_through(revision);
+                    self.recent.skip_through(revision);
                     position = next;
                 }
                 Read::Batches(batches, _) if batches.is_empty() => {
@@ -468,6 +481,7 @@ impl Broker {
                         self.watches.dispatch(batch);
                         self.taps.dispatch(batch);
                     }
+                    self.recent.dispatch(&batches);
                     // Let the tasks that were just woken run on this thread.
                     tokio::task::yield_now().await;
                 }

@@ -251,7 +251,7 @@ impl Service {
         let lists = Arc::new(Lists::new(layers, settings.snapshot_lease, settings.read_timeout));
         let feeds = Arc::new(Feeds::new(layers, &reader));
         let objects = Arc::new(Objects::new(layers, &lists, &feeds));
-        let alerts = Arc::new(Alerts::new(layers, &reader));
+        let alerts = Arc::new(Alerts::new(layers, &reader, objects.columns()));
         let memory = MemoryLimiter::new(
             layers,
             settings.memory.clone(),

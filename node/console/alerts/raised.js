@@ -10,12 +10,13 @@ const [RATE_MAX, RATE_IDLE] = [20_000, 3000]
 
 /** @param {string} text an item, whose numbers must keep their digits */
 function parseItem(text) {
-  const { alert, object, topic, since, values, computed } = Object.fromEntries(membersOf(text))
+  const { alert, object, topic, since, unknown, values, computed } = Object.fromEntries(membersOf(text))
   return {
     alert: plain(alert),
     object: plain(object),
     topic: plain(topic),
     since: Date.parse(plain(since)) * 1000,
+    isUnknown: unknown === 'true',
     /** `null` if the values were too large for the topic. */
     cells: values === 'null' ? null : [...cellsOf(values, '$', 0), ...membersOf(computed)],
   }

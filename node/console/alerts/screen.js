@@ -47,10 +47,15 @@ function raisedOf({ items, count, now }, more) {
     table(items, [
       ['Age', ({ since }) => h('span', { title: `Since ${format.dateTime(since)}` }, ageOf(now - since))],
       ['Alert', ({ alert }) => linkTo('alerts', alert)],
-      ['Object', ({ object }) => linkTo('topics', object), 'mono'],
+      ['Object', ({ object, isUnknown }) => [linkTo('topics', object), isUnknown && unknownMark()], 'mono'],
       ['Values', ({ cells }) => (cells ? describeValues(cells) : h('span', 'muted', 'too large to copy')), 'mono'],
     ]),
   ]
+}
+
+function unknownMark() {
+  const title = 'A value that raised this alert is missing or unreadable. Delete the alert topic to clear it.'
+  return h('span', { title }, ' ', badge('warn', 'unknown'))
 }
 
 /** @param {number} micros */

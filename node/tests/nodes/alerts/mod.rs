@@ -3,9 +3,11 @@
 //! | module | about |
 //! |---|---|
 //! | [`topics`] | when an alert topic is written and deleted |
+//! | [`evidence`] | what keeps an alert, and what starts its duration again |
 //! | [`definitions`] | changes, refusals and warnings |
 
 mod definitions;
+mod evidence;
 mod topics;
 
 use std::time::Duration;

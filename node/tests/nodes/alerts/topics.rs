@@ -80,43 +80,6 @@ fn an_alert_corrects_its_topics_and_is_exempt_from_the_rules_of_their_subtree() 
 }
 
 #[test]
-fn an_expired_value_and_a_doubt_keep_the_state_and_a_deletion_does_not() {
-    let cluster = Cluster::start(1, &[]);
-    run(&cluster, "alert set silent cold/+ --where age($.state)>0.1");
-    run(&cluster, "alert set warm cold/+ --where $.meta>8");
-    for room in ["deleted", "expired", "gone"] {
-        run(&cluster, &format!("put cold/{room}/state 1"));
-    }
-    run(&cluster, "put cold/deleted/meta 1");
-    run(&cluster, "put cold/expired/meta 9");
-    let [deleted, expired, gone] = [
-        "cold/deleted/alerts/silent",
-        "cold/expired/alerts/silent",
-        "cold/gone/alerts/silent",
-    ];
-    await_raised(&cluster, &[deleted, expired, "cold/expired/alerts/warm", gone]);
-
-    run(&cluster, "delete cold/deleted/state");
-    run(&cluster, "put cold/expired/meta warm");
-    // Older than the bound, so that it is no report.
-    let timestamp = run(&cluster, "get cold/expired/state")["timestamp"].as_u64().unwrap() + 1;
-    run(
-        &cluster,
-        &format!("put cold/expired/state 2 --expiry 1 --timestamp {timestamp}"),
-    );
-    run(&cluster, "put cold/gone/state 2 --expiry 3");
-    await_count(&cluster, "warm", "mismatched", 1);
-    banyan_testing::wait::until("the expiry", super::TIMEOUT, || {
-        cluster
-            .get(0, "/v1/topics/cold/gone/state")
-            .filter(|(status, _)| *status == 404)
-    });
-    await_raised(&cluster, &[expired, "cold/expired/alerts/warm"]);
-    let shown = banyanctl::ok(&cluster, &[0], "alert show warm");
-    assert!(shown.contains("cold/expired: `$.meta>8` finds a string"), "{shown}");
-}
-
-#[test]
 fn each_of_many_objects_is_judged_at_the_start_and_when_its_time_comes() {
     let cluster = Cluster::start(1, &[]);
     let lines = (0..700).map(|number| json!({ "topic": format!("f/{number}/state"), "json": number }).to_string());

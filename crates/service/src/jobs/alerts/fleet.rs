@@ -1,89 +1,56 @@
 //! The alerts of this node that have one filter. They share the reading and parsing of their objects, and one schedule.
+//!
+//! Each transition follows from an object as the store has it. A [table](super::table) only shows which objects need not be read.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use banyan_core::keyspace::Selection;
 use banyan_core::keyspace::job::alert::alert_topic;
 use banyan_core::state::{ChangeRow, StateSnapshot};
 use banyan_core::store::{Direction, StoreError};
-use banyan_core::topic::TopicName;
-use banyan_document::alert::Parser;
-use banyan_document::{Children, Fit, Folded, Object};
+use banyan_core::topic::{TopicFilter, TopicName};
+use banyan_document::columns::Table;
+use banyan_document::{Fit, Folded, Input, Reach};
 
 use super::judge::{Judge, Stored, Turn, Written};
-use super::schedule::{NEVER, RANGE_OBJECTS, Range, Schedule, key_of};
-use crate::objects::{Needs, ObjectRows, Roots};
+use super::schedule::{NEVER, RANGE_OBJECTS, Range, Schedule, Times, key_of};
+use crate::objects::{Follower, Needs, ObjectRows, Roots, SMALL_OBJECT_BYTES};
 use crate::read::lists::Row;
+use crate::read::record::weight;
 
-/// Topics that are read at a time, and their approximate size in bytes.
+/// Topics that are read at a time.
 const CHUNK_ROWS: usize = 128;
-const CHUNK_BYTES: usize = 256 * 1024;
-/// An object whose topics exceed this is not read further, and cannot be judged. Bytes.
-const READ_BYTES_MAX: usize = 16 * 1024 * 1024;
-/// The memory of one doubt, bytes.
-const DOUBT_BYTES: usize = 16;
+/// The memory of one object that a judge remembers, bytes.
+const ROOT_BYTES: usize = 16;
 
 /// See the module.
 pub(super) struct Fleet {
     pub roots: Roots,
     pub judges: Vec<Judge>,
     pub schedule: Schedule,
+    /// The log time at which it was made, microseconds.
+    pub made_us: u64,
+    /// The inputs of all judges, in their order.
+    pub inputs: Vec<Input>,
+    pub needs: Needs,
     /// The place in `judges` by the topic below the root.
     by_topic: BTreeMap<String, usize>,
-    parser: Parser,
-    needs: Needs,
-    /// The children whose new values can change a verdict.
-    watched: Children,
+    /// The objects that it has judged so far. A kibibyte that it has read counts as one more.
+    pub work: usize,
+    pub follower: Option<Follower>,
+    /// The objects as they were last judged, while it follows a table.
+    pub table: Option<Arc<Table>>,
+    /// The ranges that are due by this time must be read from the store, because their alert topics may be wrong.
+    pub unchecked_us: u64,
 }
 
 /// One object, with the topics of alerts apart.
-#[derive(Default)]
-pub(super) struct Gathered {
+struct Gathered {
     root: String,
     rows: ObjectRows,
     /// The judges of the fleet whose topics have a value.
     written: Vec<(usize, Written)>,
-}
-
-impl Gathered {
-    fn at(root: &str) -> Self {
-        Self {
-            root: root.to_owned(),
-            ..Self::default()
-        }
-    }
-
-    const fn is_cut(&self) -> bool {
-        self.rows.read_bytes > READ_BYTES_MAX
-    }
-
-    /// Calls `work` with the object; `None` if it has no topics.
-    pub fn with_object<T>(&self, work: impl FnOnce(Option<Object<'_>>) -> T) -> T {
-        self.rows.with_object(&self.root, |object| match self.is_cut() {
-            true => work(object.map(|object| object.cut_to(Fit::Nothing))),
-            false => work(object),
-        })
-    }
-
-    /// Reads the object at `root`. `is_apart` takes the rows that do not belong to it.
-    fn read(
-        snapshot: &StateSnapshot,
-        root: &str,
-        needs: &Needs,
-        mut is_apart: impl FnMut(&Row) -> bool,
-    ) -> Result<Self, StoreError> {
-        let mut scan = ObjectRows::scan(snapshot, root);
-        let mut object = Self::at(root);
-        let mut chunk = Vec::new();
-        let mut has_more = true;
-        while has_more && !object.is_cut() {
-            has_more = scan.next_chunk(usize::MAX, CHUNK_BYTES, &mut chunk)?;
-            for row in chunk.drain(..).filter(|row| !is_apart(row)) {
-                object.rows.push(row, root.len(), needs);
-            }
-        }
-        Ok(object)
-    }
 }
 
 /// The levels of `topic` that follow the root of its object.
@@ -91,16 +58,35 @@ fn below<'a>(topic: &'a TopicName, root: &str) -> &'a str {
     topic.as_str().get(root.len() + 1..).unwrap_or_default()
 }
 
+/// Whether conditions see `row` of the object at `root`.
+fn is_seen(by_topic: &BTreeMap<String, usize>, (topic, record): &Row, root: &str) -> bool {
+    record.alert().is_none() && !by_topic.contains_key(below(topic, root))
+}
+
+/// Reads the object at `root`, with the rows that are `is_part`.
+pub(super) fn read(
+    snapshot: &StateSnapshot,
+    root: &str,
+    needs: &Needs,
+    is_part: impl FnMut(&Row) -> bool,
+) -> Result<ObjectRows, StoreError> {
+    ObjectRows::after(&snapshot.definitions().lapses).read(ObjectRows::scan(snapshot, root), root, needs, is_part)
+}
+
 impl Fleet {
     /// All its objects are due at `now_us`.
     pub fn new(roots: Roots, judges: Vec<Judge>, now_us: u64) -> Self {
-        let parser = Parser::of(judges.iter().map(|judge| &judge.rule));
+        let inputs = Vec::from_iter(judges.iter().flat_map(|judge| judge.rule.inputs()).cloned());
         Self {
             by_topic: (judges.iter().map(|judge| judge.below.clone()).zip(0..)).collect(),
-            needs: Needs::only(parser.children()),
-            watched: parser.children().influencing(&Children::default()),
-            schedule: Schedule::new(now_us),
-            parser,
+            needs: Needs::only(&Reach::of(&inputs)),
+            schedule: Schedule::new(judges.len(), now_us),
+            follower: Follower::of_node(&roots, inputs.clone()),
+            table: None,
+            work: 0,
+            made_us: now_us,
+            unchecked_us: now_us,
+            inputs,
             roots,
             judges,
         }
@@ -108,8 +94,32 @@ impl Fleet {
 
     /// The approximate memory of the fleet, in bytes.
     pub fn bytes(&self) -> usize {
-        let doubt_count: usize = self.judges.iter().map(|judge| judge.doubts.len()).sum();
-        self.schedule.bytes() + DOUBT_BYTES * doubt_count
+        self.schedule.bytes() + ROOT_BYTES * self.judges.iter().map(Judge::root_count).sum::<usize>()
+    }
+
+    /// No judge is due.
+    pub fn never(&self) -> Times {
+        Times::all_at(self.judges.len(), NEVER)
+    }
+
+    /// The object at `root` must be read from the store, as soon as its range has its turn.
+    pub fn defer(&mut self, root: &str, now_us: u64) {
+        self.schedule.note(root, &Times::all_at(self.judges.len(), now_us));
+        self.unchecked_us = now_us;
+    }
+
+    /// Whether conditions see `row` of the object at `root`.
+    pub fn sees(&self, row: &Row, root: &str) -> bool {
+        is_seen(&self.by_topic, row, root)
+    }
+
+    /// The topics whose changes it must [consider](Self::concerned). A table has all but those of its alerts.
+    pub fn watched(&self) -> Vec<TopicFilter> {
+        let topics = |below| TopicFilter::parse(&format!("{}/{below}", self.roots.filter())).ok();
+        match self.table {
+            Some(_) => self.by_topic.keys().filter_map(topics).collect(),
+            None => vec![self.roots.subtrees.clone()],
+        }
     }
 
     /// The root of the object that must be judged after `change`. All changes through `seen_revision` were considered.
@@ -117,28 +127,27 @@ impl Fleet {
         let root = (self.roots.subtrees.matches(&change.topic)).then(|| self.roots.root_of(&change.topic))?;
         let own = self.by_topic.get(below(&change.topic, root));
         let matters = match (&change.record, own.and_then(|at| self.judges.get(*at))) {
+            (_, None) if self.table.is_some() => false,
             (None, _) => true,
             (Some(record), Some(judge)) => judge.written(record) != Written::Alert,
             (Some(record), None) if record.alert().is_some() => false,
             (Some(record), None) => {
-                record.created_revision() > seen_revision || self.watched.need(root.len(), change.topic.as_str())
+                record.created_revision() > seen_revision || self.needs.include(root.len(), &change.topic)
             }
         };
         matters.then_some(root)
     }
 
-    /// Judges the object at `root`, and returns the number of bytes that it has read.
-    pub fn judge_changed(&mut self, turn: &mut Turn, root: &str) -> Result<usize, StoreError> {
-        let mut written = Vec::new();
-        let is_apart = |row: &Row| self.set_apart(row, root, &mut written);
-        let mut object = Gathered::read(&turn.snapshot, root, &self.needs, is_apart)?;
-        object.written = written;
-        let next_us = self.judge(turn, &mut object, true)?;
-        self.schedule.note(root, next_us);
-        Ok(object.rows.read_bytes)
+    /// Judges the object at `root`, and returns the weight of that work.
+    pub fn judge_object(&mut self, turn: &mut Turn, root: &str) -> Result<usize, StoreError> {
+        let mut next = self.never();
+        let object = self.gather(&turn.snapshot, root)?;
+        let work = self.judge(turn, &object, true, &mut next)?;
+        self.schedule.note(root, &next);
+        Ok(work)
     }
 
-    /// Judges the first objects of `range`, at least one, until `is_done` with the bytes of the last. Returns the root from which the others
+    /// Judges the first objects of `range`, at least one, until `is_done` with the weight of the last. Returns the root from which the others
     /// stay due.
     pub fn judge_range(
         &mut self,
@@ -155,48 +164,54 @@ impl Fleet {
         };
         let scan = turn.snapshot.scan(selection, Direction::Ascending);
         let mut scan = scan.among(std::slice::from_ref(&self.roots.subtrees));
-        let mut open = None::<Gathered>;
+        // With whether the object is complete, because it was read by itself.
+        let mut open = None::<(Gathered, bool)>;
         let mut chunk = Vec::new();
         let mut has_more = true;
         let mut count = 0;
-        let mut next_us = NEVER;
+        let mut next = self.never();
         let mut rest = end.filter(|end| range.end.as_ref() != Some(end));
         'scan: while has_more {
-            has_more = scan.next_chunk(CHUNK_ROWS, CHUNK_BYTES, &mut chunk)?;
+            has_more = scan.next_chunk(CHUNK_ROWS, SMALL_OBJECT_BYTES, &mut chunk)?;
+            let last = chunk.last().map(|(topic, _)| topic.clone());
             for row in chunk.drain(..) {
                 let root = self.roots.root_of(&row.0);
-                if let Some(mut object) = open.take_if(|open| open.root != root) {
+                if let Some((object, _)) = open.take_if(|(open, _)| open.root != root) {
                     let may_have_rows = with_rows.remove(&key_of(&object.root)).is_some();
-                    next_us = next_us.min(self.judge(turn, &mut object, may_have_rows)?);
+                    let work = self.judge(turn, &object, may_have_rows, &mut next)?;
                     count += 1;
-                    if is_done(turn, object.rows.read_bytes) || count == RANGE_OBJECTS {
+                    if is_done(turn, work) || count == RANGE_OBJECTS {
                         rest = Some(root.to_owned());
                         break 'scan;
                     }
                 }
-                let object = open.get_or_insert_with(|| Gathered::at(root));
-                if object.is_cut() {
-                    scan.skip_branch(&row.0, self.roots.levels.into());
-                } else if !self.set_apart(&row, &object.root, &mut object.written) {
+                let (object, is_complete) = open.get_or_insert_with(|| (Gathered::empty(&turn.snapshot, root), false));
+                if !*is_complete && !self.set_apart(&row, &object.root, &mut object.written) {
                     object.rows.push(row, object.root.len(), &self.needs);
                 }
             }
+            if let Some(((object, is_complete), last)) = open.as_mut().zip(last)
+                && has_more
+                && object.rows.read_bytes > SMALL_OBJECT_BYTES
+            {
+                (*object, *is_complete) = (self.gather(&turn.snapshot, &object.root)?, true);
+                scan.skip_branch(&last, self.roots.levels.into());
+            }
         }
+        let open = open.map(|(object, _)| object);
         if let Some(last) = &open {
             with_rows.remove(&key_of(&last.root));
         }
         // The rows that are left belong to objects without topics.
         with_rows.retain(|key, _| rest.as_ref().is_none_or(|rest| *key < key_of(rest)));
-        for mut object in open
-            .into_iter()
-            .chain(with_rows.values().map(|root| Gathered::at(root)))
-        {
-            next_us = next_us.min(self.judge(turn, &mut object, true)?);
+        let gone = Vec::from_iter(with_rows.values().map(|root| Gathered::empty(&turn.snapshot, root)));
+        for object in open.into_iter().chain(gone) {
+            let work = self.judge(turn, &object, true, &mut next)?;
             count += 1;
             // These objects are judged in any case, but their work counts.
-            is_done(turn, object.rows.read_bytes);
+            is_done(turn, work);
         }
-        self.schedule.judged(range, rest.as_deref(), count, next_us);
+        self.schedule.judged(range, rest.as_deref(), count, next);
         Ok(rest)
     }
 
@@ -208,75 +223,93 @@ impl Fleet {
     ) -> Result<(BTreeMap<String, String>, Option<String>), StoreError> {
         let mut roots = BTreeSet::new();
         let bounds = [&range.start, &range.end].map(Option::as_deref);
-        for judge in self.judges.iter().filter(|judge| has_objects(snapshot, judge)) {
-            let found = snapshot.alert_roots(&judge.name, self.roots.levels.into(), bounds, RANGE_OBJECTS + 1)?;
-            roots.extend(found.into_iter().map(|root| (key_of(&root), root)));
+        for judge in self.judges.iter().filter(|judge| judge.has_objects(snapshot)) {
+            let found = snapshot.alert_objects(&judge.name, self.roots.levels.into(), bounds, RANGE_OBJECTS + 1)?;
+            roots.extend(found.into_iter().map(|(root, _)| (key_of(&root), root)));
         }
         let mut roots = roots.into_iter();
         let first = roots.by_ref().take(RANGE_OBJECTS).collect();
         Ok((first, roots.next().map(|(_, root)| root).or_else(|| range.end.clone())))
     }
 
-    /// Whether `row` is the topic of an alert, which conditions do not see. The topic of a judge is added to `written`.
-    fn set_apart(&self, (topic, record): &Row, root: &str, written: &mut Vec<(usize, Written)>) -> bool {
-        let own = self.by_topic.get(below(topic, root));
-        if let Some(&at) = own
-            && let Some(judge) = self.judges.get(at)
-        {
-            written.push((at, judge.written(record)));
-        }
-        own.is_some() || record.alert().is_some()
-    }
-
-    /// Lets each judge decide about `object`. Returns when it must be judged again.
-    fn judge(&mut self, turn: &mut Turn, object: &mut Gathered, may_have_rows: bool) -> Result<u64, StoreError> {
-        let root = &object.root;
-        if object.is_cut() {
-            // The reading has ended early, perhaps before the topics of the alerts.
-            object.written.clear();
+    /// Reads the object at `root` by itself.
+    fn gather(&self, snapshot: &StateSnapshot, root: &str) -> Result<Gathered, StoreError> {
+        let mut written = Vec::new();
+        let rows = read(snapshot, root, &self.needs, |row| {
+            !self.set_apart(row, root, &mut written)
+        })?;
+        if rows.all_rows().is_none() {
+            // The topics of the alerts may have been skipped.
+            written.clear();
             for (at, judge) in self.judges.iter().enumerate() {
                 if let Some(topic) = alert_topic(root, &judge.below)
-                    && let Some(record) = turn.snapshot.get(&topic)?
+                    && let Some(record) = snapshot.get(&topic)?
                 {
-                    object.written.push((at, judge.written(&record)));
+                    written.push((at, judge.written(&record)));
                 }
             }
         }
+        let root = root.to_owned();
+        Ok(Gathered { root, rows, written })
+    }
+
+    /// Whether `row` is the topic of an alert, which conditions do not see. The topic of a judge is added to `written`.
+    fn set_apart(&self, row: &Row, root: &str, written: &mut Vec<(usize, Written)>) -> bool {
+        let own = self.by_topic.get(below(&row.0, root));
+        if let Some(&at) = own
+            && let Some(judge) = self.judges.get(at)
+        {
+            written.push((at, judge.written(&row.1)));
+        }
+        own.is_some() || row.1.alert().is_some()
+    }
+
+    /// Lets each judge decide about `object`, and notes in `next` when it must judge it again. Returns the weight of the object.
+    fn judge(
+        &mut self,
+        turn: &mut Turn,
+        object: &Gathered,
+        may_have_rows: bool,
+        next: &mut Times,
+    ) -> Result<usize, StoreError> {
+        let root = &object.root;
         let read = |snapshot: &StateSnapshot, needs: &Needs| {
-            let is_apart =
-                |(topic, record): &Row| record.alert().is_some() || self.by_topic.contains_key(below(topic, root));
-            Gathered::read(snapshot, root, needs, is_apart)
+            read(snapshot, root, needs, |row| is_seen(&self.by_topic, row, root))
         };
-        let decide = |turn: &mut Turn, judge: &mut Judge, at: usize, parsed: Option<&Folded>| {
+        let mut decide = |turn: &mut Turn, judge: &mut Judge, at: usize, parsed: Option<&Folded>| {
             let written = object.written.iter().find(|(own, _)| *own == at);
             let stored = Stored {
-                may_have_row: may_have_rows && has_objects(&turn.snapshot, judge),
+                may_have_row: may_have_rows && judge.has_objects(&turn.snapshot),
                 written: written.map_or(Written::Nobody, |(_, written)| *written),
             };
-            judge.decide(turn, (root, parsed), stored, read)
+            (judge.decide(turn, (root, parsed), stored, read)).map(|at_us| next.note(at, at_us))
         };
         let mut judges = self.judges.iter_mut().zip(0..);
-        object.with_object(|whole| match whole {
+        object.rows.with_object(root, |whole| match whole {
             // The topics that one alert needs may be too large, and those of the others not.
-            Some(whole) if whole.fit() != Fit::Needed && !object.is_cut() => {
-                judges.try_fold(NEVER, |next_us, (judge, at)| {
-                    let parser = Parser::of([&judge.rule].into_iter());
-                    let own = read(&turn.snapshot, &Needs::only(parser.children()))?;
-                    let parsed = own.with_object(|own| own.map(|own| parser.parse(own)));
-                    Ok(next_us.min(decide(turn, judge, at, parsed.as_ref())?))
-                })
-            }
+            Some(whole) if whole.fit() != Fit::Needed => judges.try_for_each(|(judge, at)| {
+                let needs = Needs::only(&Reach::of(judge.rule.inputs()));
+                let own = read(&turn.snapshot, &needs)?;
+                let parsed = own.with_object(root, |own| own.map(|own| own.parse_alone(needs.deciding())));
+                decide(turn, judge, at, parsed.as_ref())
+            }),
             whole => {
-                let parsed = whole.map(|whole| self.parser.parse(whole));
-                judges.try_fold(NEVER, |next_us, (judge, at)| {
-                    Ok(next_us.min(decide(turn, judge, at, parsed.as_ref())?))
-                })
+                let parsed = whole.map(|whole| whole.parse_alone(self.needs.deciding()));
+                judges.try_for_each(|(judge, at)| decide(turn, judge, at, parsed.as_ref()))
             }
-        })
+        })?;
+        let work = weight(1, object.rows.read_bytes);
+        self.work += work;
+        Ok(work)
     }
 }
 
-fn has_objects(snapshot: &StateSnapshot, judge: &Judge) -> bool {
-    let alert = snapshot.definitions().alerts.get(&judge.name);
-    alert.is_some_and(|alert| alert.input.has_objects())
+impl Gathered {
+    fn empty(snapshot: &StateSnapshot, root: &str) -> Self {
+        Self {
+            root: root.to_owned(),
+            rows: ObjectRows::after(&snapshot.definitions().lapses),
+            written: Vec::new(),
+        }
+    }
 }

@@ -3,20 +3,25 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use banyan_core::command::{AlertState, Transition};
+use banyan_core::feature::RECORDS_CAUSES;
 use banyan_core::keyspace::TopicRecord;
 use banyan_core::keyspace::job::alert::{AlertJob, alert_topic};
+use banyan_core::keyspace::job::lapse::LapseKind;
 use banyan_core::planted::{Bug, planted};
 use banyan_core::state::StateSnapshot;
 use banyan_core::store::StoreError;
-use banyan_document::alert::{Judgement, Rule, Verdict, Wait, next_state};
+use banyan_document::alert::{Judgement, Loss, Moment, Rule, Verdict, Wait, next_state};
+use banyan_document::columns::Row;
 use banyan_document::{Condition, Folded};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::AlertKind;
-use super::fleet::Gathered;
 use super::schedule::NEVER;
 use crate::jobs::JobKind;
-use crate::objects::Needs;
+use crate::objects::{Needs, ObjectRows};
+
+/// The time of a turn is an estimate, which may be ahead of the next entries by this. Microseconds.
+const CLOCK_SLACK_US: u64 = 2_000_000;
 
 /// The moment of a turn, and its result so far.
 pub(super) struct Turn {
@@ -43,11 +48,20 @@ pub(super) struct Judge {
     /// [`AlertPlace::below`](banyan_core::command::AlertPlace::below).
     pub below: String,
     pub rule: Rule,
-    wait: Wait,
-    /// The hashes of the roots that it cannot judge.
-    pub doubts: BTreeSet<u64>,
+    pub wait: Wait,
+    /// The objects that a query would count as mismatched.
+    pub mismatched: RootSet,
+    /// The pending and the raised objects that it cannot judge.
+    unknown_pending: RootSet,
+    pub unknown_raised: RootSet,
+    /// The pending objects whose condition has ended for a moment, each with the start of the wait that has ended then.
+    pub interrupted: BTreeMap<String, u64>,
     begun_us: u64,
 }
+
+/// Some roots, by their hashes.
+#[derive(Default)]
+pub(super) struct RootSet(BTreeSet<u64>);
 
 /// The stored facts about one object of an alert.
 pub(super) struct Stored {
@@ -61,6 +75,31 @@ impl Turn {
         self.bytes += transition.bytes();
         let of_alert = self.transitions.entry(name.to_owned()).or_default();
         of_alert.insert(transition.root.clone(), transition);
+    }
+
+    pub fn moment(&self) -> Moment<'_> {
+        Moment {
+            now_us: self.now_us,
+            lapses: &self.snapshot.definitions().lapses.list,
+        }
+    }
+}
+
+impl RootSet {
+    pub fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    fn has(&self, root: &str) -> bool {
+        !self.0.is_empty() && self.0.contains(&xxh3_64(root.as_bytes()))
+    }
+
+    fn set(&mut self, root: &str, is_member: bool) {
+        if is_member {
+            self.0.insert(xxh3_64(root.as_bytes()));
+        } else if !self.0.is_empty() {
+            self.0.remove(&xxh3_64(root.as_bytes()));
+        }
     }
 }
 
@@ -79,9 +118,22 @@ impl Judge {
                 pending_from_us: alert.input.pending_from_us.min(now_us),
                 outage_end_us: alert.input.ages_from_us,
             },
-            doubts: BTreeSet::new(),
+            mismatched: RootSet::default(),
+            unknown_pending: RootSet::default(),
+            unknown_raised: RootSet::default(),
+            interrupted: BTreeMap::new(),
             begun_us: now_us,
         })
+    }
+
+    /// The number of objects that it remembers.
+    pub fn root_count(&self) -> usize {
+        self.mismatched.len() + self.unknown_pending.len() + self.unknown_raised.len() + self.interrupted.len()
+    }
+
+    pub fn has_objects(&self, snapshot: &StateSnapshot) -> bool {
+        let alert = snapshot.definitions().alerts.get(&self.name);
+        alert.is_some_and(|alert| alert.input.has_objects())
     }
 
     pub fn written(&self, record: &TopicRecord) -> Written {
@@ -91,6 +143,22 @@ impl Judge {
         }
     }
 
+    /// If the change of an object from one row to the other needs no [decision](Self::decide), returns when it must be judged again.
+    pub fn pass_change(&self, rows: [Row<'_, '_>; 2], moment: Moment<'_>) -> Option<u64> {
+        let review_at_us = self.rule.is_unaffected(rows, moment)?;
+        // The columns do not show why a value is missing.
+        let is_unknown =
+            [&self.unknown_pending, &self.unknown_raised].map(|set| set.len() > 0 && set.has(rows[1].root()));
+        (is_unknown == [false; 2]).then(|| review_at_us.unwrap_or(NEVER))
+    }
+
+    /// If `row` shows that its object keeps its `state`, returns when it must be judged again.
+    pub fn pass_row(&mut self, turn: &Turn, row: Row<'_, '_>, state: Option<AlertState>) -> Option<u64> {
+        let judgement = self.rule.judge_row(row, state, turn.moment())?;
+        let next = self.next_state(turn, row.root(), state, &judgement);
+        (next == state).then(|| self.note(row.root(), next, &judgement))
+    }
+
     /// Adds the transition of the object at `root` to `turn`, if it needs one. Returns when it must be judged again. `object` is `None` if it
     /// has no topics but those of alerts. `read` reads it again, for its values.
     pub fn decide(
@@ -98,28 +166,21 @@ impl Judge {
         turn: &mut Turn,
         (root, object): (&str, Option<&Folded>),
         Stored { may_have_row, written }: Stored,
-        read: impl FnOnce(&StateSnapshot, &Needs) -> Result<Gathered, StoreError>,
+        read: impl FnOnce(&StateSnapshot, &Needs) -> Result<ObjectRows, StoreError>,
     ) -> Result<u64, StoreError> {
         let row = match may_have_row {
             true => turn.snapshot.alert_object(&self.name, root)?,
             false => None,
         };
         let state = row.as_ref().map(|row| row.state);
-        let continued = state
-            .filter(|state| state.is_raised || state.since_us >= self.begun_us || !planted(Bug::RestartedDuration));
-        let Judgement {
-            verdict,
-            is_mismatched,
-            review_at_us,
-        } = self.judgement(turn, root, object, state)?;
-        if is_mismatched || verdict == Verdict::Doubt {
-            self.doubts.insert(xxh3_64(root.as_bytes()));
-        } else if !self.doubts.is_empty() {
-            self.doubts.remove(&xxh3_64(root.as_bytes()));
-        }
-        let next = next_state(continued, verdict, turn.now_us, self.wait);
-        let raised = next.filter(|next| next.is_raised);
         let is_moved = row.is_some_and(|row| row.below != self.below);
+        let mut judgement = self.judgement(turn, root, object, state)?;
+        let is_dismissed = state.is_some_and(|state| state.is_raised) && written == Written::Nobody && !is_moved;
+        if judgement.verdict == Verdict::Unknown && is_dismissed {
+            judgement.verdict = Verdict::Ends;
+        }
+        let next = self.next_state(turn, root, state, &judgement);
+        let raised = next.filter(|next| next.is_raised);
         let is_right = match written {
             Written::Nobody => raised.is_none(),
             Written::Alert => raised.is_some(),
@@ -131,9 +192,9 @@ impl Judge {
                 _ if written == Written::Alert => None,
                 (None, _) => None,
                 (Some(raised), None) => Some(self.rule.payload(raised.since_us, None)),
-                (Some(raised), Some(children)) => {
-                    let values = read(&turn.snapshot, &Needs::only(children))?;
-                    Some(values.with_object(|object| self.rule.payload(raised.since_us, object)))
+                (Some(raised), Some(reach)) => {
+                    let values = read(&turn.snapshot, &Needs::only(reach))?;
+                    Some(values.with_object(root, |object| self.rule.payload(raised.since_us, object)))
                 }
             };
             let transition = Transition {
@@ -143,11 +204,37 @@ impl Judge {
             };
             turn.push(&self.name, transition);
         }
-        let due_us = match next {
-            Some(next) if verdict == Verdict::Holds => self.wait.due_us(next),
-            _ => None,
+        Ok(self.note(root, next, &judgement))
+    }
+
+    fn next_state(
+        &self,
+        turn: &Turn,
+        root: &str,
+        state: Option<AlertState>,
+        judgement: &Judgement,
+    ) -> Option<AlertState> {
+        let is_interrupted = |state: &AlertState| {
+            self.interrupted.get(root) == Some(&state.since_us)
+                || state.since_us < self.begun_us && planted(Bug::RestartedDuration)
         };
-        Ok(review_at_us.into_iter().chain(due_us).min().unwrap_or(NEVER))
+        let continued = state.filter(|state| state.is_raised || !is_interrupted(state));
+        let causes = judgement
+            .causes
+            .filter(|_| turn.snapshot.feature_level >= RECORDS_CAUSES);
+        next_state(continued, (judgement.verdict, causes), turn.now_us, self.wait)
+    }
+
+    /// Counts the object at `root`, whose state becomes `next`. Returns when it must be judged again.
+    fn note(&mut self, root: &str, next: Option<AlertState>, judgement: &Judgement) -> u64 {
+        self.mismatched.set(root, judgement.is_mismatched);
+        let unknown = next.filter(|next| next.is_unknown).map(|next| next.is_raised);
+        self.unknown_pending.set(root, unknown == Some(false));
+        self.unknown_raised.set(root, unknown == Some(true));
+        let due_us = next
+            .filter(|_| judgement.verdict == Verdict::Holds)
+            .and_then(|next| self.wait.due_us(next));
+        judgement.review_at_us.into_iter().chain(due_us).min().unwrap_or(NEVER)
     }
 
     fn judgement(
@@ -157,48 +244,53 @@ impl Judge {
         object: Option<&Folded>,
         state: Option<AlertState>,
     ) -> Result<Judgement, StoreError> {
-        let Some(object) = object else {
-            return Ok(Judgement {
-                verdict: Verdict::Ends,
-                is_mismatched: false,
-                review_at_us: None,
-            });
+        // After a reset of the time, the start of a state may be in the future.
+        let since_us = state.map(|state| state.since_us.saturating_sub(CLOCK_SLACK_US));
+        let since_us = since_us.filter(|since_us| *since_us <= turn.now_us).unwrap_or(0);
+        let loss = |names: &[&str]| {
+            Ok::<_, StoreError>(match turn.snapshot.last_deletion_at(root, names, since_us)? {
+                // A withdrawn value has the time 0.
+                Some(tombstone) if tombstone.expired_at_us > Some(0) && !planted(Bug::ExpiryAsEvidence) => {
+                    Loss::Expired
+                }
+                Some(_) => Loss::Deleted,
+                None => Loss::Unexplained,
+            })
         };
-        let is_raised = state.is_some_and(|state| state.is_raised);
-        let mut judgement = self.rule.judge(object, is_raised, turn.now_us, self.wait.outage_end_us);
-        match (judgement.verdict, state) {
-            (Verdict::Holds, None) if alert_topic(root, &self.below).is_none() => judgement.verdict = Verdict::Doubt,
-            (Verdict::Holds, _) if !is_raised && self.wait.outage_end_us > 0 => {
-                if let Some(at_us) = self.expiry_after_outage(turn, root, object)? {
-                    judgement.verdict = Verdict::Ends;
-                    judgement.review_at_us = Some(at_us);
-                }
+        let mut judgement = self.rule.judge((root, object), state, turn.moment(), loss)?;
+        if let Some(object) = object.filter(|_| judgement.verdict == Verdict::Holds) {
+            if state.is_none() && alert_topic(root, &self.below).is_none() {
+                (judgement.verdict, judgement.is_mismatched) = (Verdict::Unknown, true);
+            } else if !state.is_some_and(|state| state.is_raised)
+                && let Some(at_us) = self.expiry_after_lapse(turn, root, object)?
+            {
+                (judgement.verdict, judgement.review_at_us) = (Verdict::Ends, Some(at_us));
             }
-            (Verdict::Ends | Verdict::Lingers, Some(state)) => {
-                for names in self.rule.missing_paths(object, true) {
-                    let tombstone = turn.snapshot.last_deletion_at(root, &names)?;
-                    // A withdrawn value has the time 0.
-                    if tombstone.map_or(state.has_expired, |tombstone| tombstone.expired_at_us > Some(0)) {
-                        judgement.verdict = Verdict::Expired;
-                    }
-                }
-            }
-            _ => {}
         }
         Ok(judgement)
     }
 
-    /// A value that the conditions read may have expired because of the last outage. Its lifetime then counts from the end of that outage, as
-    /// its age would. Returns the end of such a lifetime, if it is still to come.
-    fn expiry_after_outage(&self, turn: &Turn, root: &str, object: &Folded) -> Result<Option<u64>, StoreError> {
-        let end_us = self.wait.outage_end_us;
+    /// A value that the conditions read may have expired because of the last lapse. Its lifetime then counts as its age would. Returns
+    /// the end of such a lifetime, if it is still to come.
+    fn expiry_after_lapse(&self, turn: &Turn, root: &str, object: &Folded) -> Result<Option<u64>, StoreError> {
+        let Some(lapse) = turn
+            .moment()
+            .lapses
+            .iter()
+            .rfind(|lapse| lapse.kind != LapseKind::Reset)
+        else {
+            return Ok(None);
+        };
         let mut latest_us = 0;
-        for names in self.rule.missing_paths(object, false) {
-            if let Some(tombstone) = turn.snapshot.last_deletion_at(root, &names)?
-                && (tombstone.timestamp_us..=tombstone.deleted_at_us).contains(&end_us)
+        for names in self.rule.missing_paths(object) {
+            if let Some(tombstone) = turn.snapshot.last_deletion_at(root, &names, lapse.from_us)?
+                && let Some(expired_at_us) = tombstone.expired_at_us.filter(|at_us| *at_us > lapse.from_us)
             {
-                let lifetime_us = (tombstone.expired_at_us.unwrap_or(0)).saturating_sub(tombstone.timestamp_us);
-                latest_us = latest_us.max(end_us.saturating_add(lifetime_us));
+                let lifetime_us = expired_at_us.saturating_sub(tombstone.timestamp_us);
+                let from_us = lapse.counts_from_us(tombstone.timestamp_us, lifetime_us);
+                if from_us > tombstone.timestamp_us {
+                    latest_us = latest_us.max(from_us.saturating_add(lifetime_us));
+                }
             }
         }
         Ok(Some(latest_us).filter(|at_us| *at_us > turn.now_us))

@@ -50,7 +50,7 @@ impl JobKind for AlertKind {
     type Report = AlertReport;
     type Command = ChangeAlert;
 
-    const ALARMS: &[AlarmKind] = &[AlarmKind::AlertBehind];
+    const ALARMS: &[AlarmKind] = &[AlarmKind::AlertBehind, AlarmKind::AlertUnknown];
     // A restore does not pause alerts.
     const RESUME_COMMAND: &str = "";
 
@@ -86,10 +86,14 @@ impl JobKind for AlertKind {
     }
 
     fn alarms(_: &StateSnapshot, name: &str, alert: &AlertJob, _: u64) -> Vec<(AlarmKind, String)> {
-        let AlertProgress { error, lag_s, .. } = describe(name, alert).progress;
+        let AlertProgress {
+            error, lag_s, unknown, ..
+        } = describe(name, alert).progress;
         let failing = error.map(|_| format!("the alert {name} cannot run"));
         let detail = failing.or_else(|| (lag_s >= BEHIND_S).then(|| format!("the alert {name} is {lag_s} s behind")));
-        Vec::from_iter(detail.map(|detail| (AlarmKind::AlertBehind, detail)))
+        let kept = (unknown > 0).then(|| format!("the alert {name} is kept for objects that it cannot judge"));
+        let alarms = [(AlarmKind::AlertBehind, detail), (AlarmKind::AlertUnknown, kept)];
+        Vec::from_iter(alarms.into_iter().filter_map(|(kind, detail)| Some((kind, detail?))))
     }
 
     fn is_restored(_: &AlertJob) -> bool {
@@ -103,7 +107,8 @@ impl JobKind for AlertKind {
             families.add([
                 gauge("banyan_alert_raised", raised, "Objects for which an alert is raised."),
                 gauge("banyan_alert_pending", pending, "Objects whose condition holds, but not yet for the duration of the alert."),
-                gauge("banyan_alert_mismatched", progress.mismatched, "Objects that an alert cannot judge."),
+                gauge("banyan_alert_mismatched", progress.mismatched, "Objects with a value of another type or size than an alert expects."),
+                gauge("banyan_alert_unknown", progress.unknown, "Objects whose alert stays raised because a value that raised it is missing or unreadable."),
                 gauge("banyan_alert_lag_seconds", progress.lag_s, "Time by which an alert is behind; 0 below 2 s."),
             ].map(|sample| sample.label("alert", name.as_str())));
         }

@@ -1,20 +1,25 @@
 //! The work for all alerts of this node, in turns of limited size. It blocks.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use banyan_api::alert::AlertProgress;
 use banyan_api::job::JobState;
 use banyan_core::command::Transition;
+use banyan_core::feature::FeatureLevel;
 use banyan_core::keyspace::job::alert::AlertJob;
 use banyan_core::position::MessagePosition;
-use banyan_core::state::ChangeScan;
+use banyan_core::state::{ChangeScan, StateSnapshot};
 use banyan_core::store::StoreError;
 use banyan_core::topic::TopicFilter;
+use banyan_document::columns::Table;
+use banyan_runtime::simulation;
 
 use super::fleet::Fleet;
+use super::interruptions::Between;
 use super::judge::{Judge, Turn};
-use crate::objects::Roots;
-use crate::read::record::weight;
+use crate::objects::{Columns, Roots};
 
 /// Changes that are read at a time, and their approximate size in bytes.
 const CHUNK_ROWS: usize = 512;
@@ -28,18 +33,27 @@ const TRANSITION_BYTES: usize = 256 * 1024;
 const LEFTOVERS_MAX: usize = 1_024;
 /// A shorter lag is not reported, so that a healthy alert writes no reports. Microseconds.
 const LAG_MIN_US: u64 = 2_000_000;
+/// A fleet follows a table once it has done so much [work](Fleet::work). Each table reads all changes, so only the busiest fleets have one.
+const TABLE_WORK_MIN: usize = 1_024;
+const TABLES_MAX: usize = 8;
 
-/// The alerts that a node runs, by name. [`ages_from_us`](banyan_core::keyspace::job::alert::AlertInput::ages_from_us) may be later than in
-/// the state.
+/// The alerts that a node runs, by name.
 pub(super) type Assigned = BTreeMap<String, AlertJob>;
+
+/// The tables at the snapshot of a turn, by the filters of their fleets.
+pub(super) type Tables = BTreeMap<TopicFilter, Arc<Table>>;
 
 /// See the module. Times are log times, microseconds.
 #[derive(Default)]
 pub(super) struct Monitor {
     /// The revision and the end of the last outage, for each alert that it follows.
     followed: BTreeMap<String, (u64, u64)>,
-    /// The fleets by their filters, each with the time at which it was made.
-    fleets: BTreeMap<TopicFilter, (Fleet, u64)>,
+    /// The states of objects depend on it.
+    level: FeatureLevel,
+    /// Whether small fleets follow tables too. Only in a simulation.
+    is_eager: bool,
+    /// The fleets by their filters.
+    fleets: BTreeMap<TopicFilter, Fleet>,
     /// The alerts that cannot run, with the reasons.
     errors: BTreeMap<String, String>,
     /// The alerts that may have rows of objects that belong to no fleet, with the number of levels of the others.
@@ -63,7 +77,38 @@ impl Monitor {
         !versions.eq(self.followed.iter().map(|(name, version)| (name, *version)))
             || !self.leftovers.is_empty()
             || !self.fleets.is_empty() && self.position < MessagePosition::end_of(revision)
-            || self.fleets().any(|fleet| fleet.schedule.earliest_us() <= now_us)
+            || self.is_due(now_us)
+    }
+
+    /// Whether the clock gives it work at `now_us`.
+    pub fn is_due(&self, now_us: u64) -> bool {
+        self.fleets().any(|fleet| fleet.schedule.earliest_us() <= now_us)
+    }
+
+    /// Whether it needs each write, and not only the latest values.
+    pub fn has_durations(&self) -> bool {
+        self.fleets().any(Fleet::has_durations)
+    }
+
+    /// The tables for a turn at `snapshot`.
+    pub async fn tables_at(&mut self, columns: &Arc<Columns>, snapshot: &StateSnapshot) -> Tables {
+        self.is_eager |= simulation::happens(0.1);
+        let work_min = if self.is_eager { 0 } else { TABLE_WORK_MIN };
+        let mut busy = Vec::from_iter(self.fleets.iter_mut());
+        busy.retain(|(_, fleet)| fleet.work >= work_min && fleet.schedule.earliest_us() > fleet.made_us);
+        busy.sort_by_key(|(_, fleet)| Reverse(fleet.work));
+        let mut tables = Tables::new();
+        for (filter, fleet) in busy.into_iter().take(TABLES_MAX) {
+            if let Some(follower) = &mut fleet.follower {
+                tables.extend(
+                    follower
+                        .table_at(columns, snapshot)
+                        .await
+                        .map(|table| (filter.clone(), table)),
+                );
+            }
+        }
+        tables
     }
 
     /// Records that there was no work at `now_us`.
@@ -77,36 +122,59 @@ impl Monitor {
     }
 
     fn fleets(&self) -> impl Iterator<Item = &Fleet> {
-        self.fleets.values().map(|(fleet, _)| fleet)
+        self.fleets.values()
     }
 
-    /// Adds the transitions of the next objects to `turn`. Unless it `may_judge`, it only clears those of earlier definitions.
+    /// Adds the transitions of the next objects to `turn`. Without `tables` it must not judge, and only clears the objects of earlier
+    /// definitions.
     ///
     /// # Errors
     /// The store cannot be read. The monitor must not be used afterwards.
-    pub fn work(&mut self, assigned: &Assigned, turn: &mut Turn, may_judge: bool) -> Result<(), StoreError> {
+    pub fn work(
+        &mut self,
+        assigned: &Assigned,
+        turn: &mut Turn,
+        tables: Option<&Tables>,
+        between: Option<&Between>,
+    ) -> Result<(), StoreError> {
         // Without all deletions, the changes no longer lead to the present. New fleets judge all objects.
-        if !turn.snapshot.has_deletions_after(self.position) {
-            *self = Self::default();
+        if !turn.snapshot.has_deletions_after(self.position) || self.level != turn.snapshot.feature_level {
+            *self = Self {
+                level: turn.snapshot.feature_level,
+                ..Self::default()
+            };
         }
         if self.fleets.is_empty() {
             self.catch_up(turn);
         }
         self.follow(assigned, turn.now_us);
         self.clear_leftovers(turn)?;
-        if may_judge {
-            self.judge_changed(turn)?;
-            self.judge_due(turn)?;
+        let Some(tables) = tables else {
+            self.fleets.values_mut().for_each(|fleet| fleet.table = None);
+            return Ok(());
+        };
+        let table_count = tables.len().max(1);
+        for (filter, fleet) in &mut self.fleets {
+            fleet.restart_interrupted(turn, between)?;
+            fleet.follow_table(turn, tables.get(filter), share(turn, CHANGED_WEIGHT, table_count))?;
         }
-        Ok(())
+        if self.judge_changed(turn)? {
+            self.catch_up(turn);
+            for (filter, fleet) in &mut self.fleets {
+                // An alert may have been added since the table was taken.
+                fleet.table = tables
+                    .get(filter)
+                    .filter(|table| table.view(&fleet.inputs).is_some())
+                    .cloned();
+            }
+        }
+        self.judge_due(turn)
     }
 
     /// The transitions of `roots` have not taken effect.
     pub fn retry(&mut self, alert: &AlertJob, roots: &[String], now_us: u64) {
-        if let Some((fleet, _)) = self.fleets.get_mut(&alert.input.place.roots) {
-            for root in roots {
-                fleet.schedule.note(root, now_us);
-            }
+        if let Some(fleet) = self.fleets.get_mut(&alert.input.place.roots) {
+            roots.iter().for_each(|root| fleet.defer(root, now_us));
         }
     }
 
@@ -119,7 +187,7 @@ impl Monitor {
                 ..reported.clone()
             };
         }
-        let Some((fleet, made_us)) = self.fleets.get(&alert.input.place.roots) else {
+        let Some(fleet) = self.fleets.get(&alert.input.place.roots) else {
             return AlertProgress {
                 state: JobState::Running,
                 error: None,
@@ -129,16 +197,14 @@ impl Monitor {
         let earliest_us = fleet.schedule.earliest_us();
         let lag_us = now_us.saturating_sub(earliest_us.min(self.caught_up_us));
         let judge = fleet.judges.iter().find(|judge| judge.name == name);
-        // All objects were due when the fleet was made, so the doubts are complete once none of those is left.
-        let mismatched = match judge {
-            Some(judge) if earliest_us > *made_us => Some(judge.doubts.len() as u64),
-            _ => None,
-        };
+        // All objects were due when the fleet was made, so the counts are complete once none of those is left.
+        let judge = judge.filter(|_| earliest_us > fleet.made_us);
         AlertProgress {
             state: JobState::Running,
             error: None,
-            starting: reported.starting && mismatched.is_none(),
-            mismatched: mismatched.unwrap_or(reported.mismatched),
+            starting: reported.starting && judge.is_none(),
+            mismatched: judge.map_or(reported.mismatched, |judge| judge.mismatched.len() as u64),
+            unknown: judge.map_or(reported.unknown, |judge| judge.unknown_raised.len() as u64),
             lag_s: if lag_us < LAG_MIN_US { 0 } else { lag_us / 1_000_000 },
         }
     }
@@ -153,7 +219,7 @@ impl Monitor {
     fn follow(&mut self, assigned: &Assigned, now_us: u64) {
         let is_same = |name: &String| assigned.get(name).map(version_of) == self.followed.get(name).copied();
         self.fleets
-            .retain(|_, (fleet, _)| fleet.judges.iter().all(|judge| is_same(&judge.name)));
+            .retain(|_, fleet| fleet.judges.iter().all(|judge| is_same(&judge.name)));
         self.errors.retain(|name, _| is_same(name));
         self.leftovers.retain(|name, _| is_same(name));
         for (name, alert) in assigned.iter().filter(|(name, _)| !is_same(name)) {
@@ -180,8 +246,7 @@ impl Monitor {
         }
         for (filter, judges) in missing {
             if let Some(roots) = Roots::of(filter.clone()) {
-                self.fleets
-                    .insert(filter.clone(), (Fleet::new(roots, judges, now_us), now_us));
+                self.fleets.insert(filter.clone(), Fleet::new(roots, judges, now_us));
             }
         }
         self.followed = (assigned.iter().map(|(name, alert)| (name.clone(), version_of(alert)))).collect();
@@ -209,57 +274,50 @@ impl Monitor {
         Ok(())
     }
 
-    fn judge_changed(&mut self, turn: &mut Turn) -> Result<(), StoreError> {
-        let filters = Vec::from_iter(self.fleets().map(|fleet| fleet.roots.subtrees.clone()));
+    /// Returns whether it has reached the last change.
+    fn judge_changed(&mut self, turn: &mut Turn) -> Result<bool, StoreError> {
+        let filters = Vec::from_iter(self.fleets().flat_map(Fleet::watched));
         let mut judged = BTreeSet::new();
-        let mut done = 0;
-        let bytes_max = turn.bytes + TRANSITION_BYTES;
+        let mut is_done = share(turn, CHANGED_WEIGHT, 1);
         while self.position < MessagePosition::end_of(turn.snapshot.revision) && !filters.is_empty() {
             let changes = self
                 .scan
                 .read(&turn.snapshot, &filters, self.position, CHUNK_ROWS, CHUNK_BYTES)?;
-            done += 1 + changes.passed_count / 8;
             for change in &changes.rows {
-                for ((fleet, _), at) in self.fleets.values_mut().zip(0_usize..) {
+                let mut work = 0;
+                for (fleet, at) in self.fleets.values_mut().zip(0_usize..) {
                     if let Some(root) = fleet.concerned(change, self.caught_up_revision)
                         && judged.insert((at, root.to_owned()))
                     {
-                        done += weight(1, fleet.judge_changed(turn, root)?);
+                        work += fleet.judge_object(turn, root)?;
                     }
                 }
                 self.position = change.position;
-                if done >= CHANGED_WEIGHT || turn.bytes >= bytes_max {
-                    return Ok(());
+                if is_done(turn, work) {
+                    return Ok(false);
                 }
             }
             let Some(next) = changes.next else { break };
             self.position = next;
-            if done >= CHANGED_WEIGHT {
-                return Ok(());
+            if is_done(turn, 1 + changes.passed_count / 8) {
+                return Ok(false);
             }
         }
-        self.catch_up(turn);
-        Ok(())
+        Ok(true)
     }
 
     fn judge_due(&mut self, turn: &mut Turn) -> Result<(), StoreError> {
-        let mut fleets = Vec::from_iter(self.fleets.values_mut().map(|(fleet, _)| fleet));
+        let mut fleets = Vec::from_iter(self.fleets.values_mut());
         fleets.retain(|fleet| fleet.schedule.earliest_us() <= turn.now_us);
-        // Each has its share, so that the start of a large fleet does not delay the others.
-        let weight_max = DUE_WEIGHT / fleets.len().max(1);
-        let share_bytes = TRANSITION_BYTES / fleets.len().max(1);
+        let fleet_count = fleets.len();
         for fleet in fleets {
-            let mut done = 0;
-            let bytes_max = turn.bytes + share_bytes;
-            let mut is_done = |turn: &Turn, read_bytes| {
-                done += weight(1, read_bytes);
-                done >= weight_max || turn.bytes >= bytes_max
-            };
+            // So the start of a large fleet does not delay the others.
+            let mut is_done = share(turn, DUE_WEIGHT, fleet_count);
             let mut starts = fleet.schedule.due(turn.now_us);
             starts.reverse();
             while let Some(start) = starts.pop() {
                 let range = fleet.schedule.range(start);
-                if let Some(rest) = fleet.judge_range(turn, &range, &mut is_done)? {
+                if let Some(rest) = fleet.review_range(turn, &range, &mut is_done)? {
                     starts.push(Some(rest));
                 }
                 if is_done(turn, 0) {
@@ -269,5 +327,15 @@ impl Monitor {
             fleet.schedule.settle();
         }
         Ok(())
+    }
+}
+
+/// One of `count` equal shares of a part of `turn`, which ends at `weight_max`. It adds the weight of some work, and tells whether the
+/// share is used up.
+fn share(turn: &Turn, weight_max: usize, count: usize) -> impl FnMut(&Turn, usize) -> bool + use<> {
+    let (mut done, bytes_max) = (0, turn.bytes + TRANSITION_BYTES / count);
+    move |turn, weight| {
+        done += weight;
+        done >= weight_max / count || turn.bytes >= bytes_max
     }
 }

@@ -99,7 +99,13 @@ impl Alerts {
                     break;
                 };
                 bytes += 2 * topic.len() + record.payload_bytes().len();
-                answer.items.extend(item(&snapshot, &topic, &record));
+                if let Some(mut item) = item(&snapshot, &topic, &record) {
+                    let object = snapshot
+                        .alert_object(&item.alert, &item.object)
+                        .map_err(ListError::from)?;
+                    item.unknown = object.is_some_and(|object| object.state.is_unknown);
+                    answer.items.push(item);
+                }
             }
             Ok(answer)
         })
@@ -116,6 +122,7 @@ fn item(snapshot: &StateSnapshot, topic: &TopicName, record: &TopicRecord) -> Op
         object: topic.as_str().strip_suffix(below)?.strip_suffix('/')?.to_owned(),
         topic: topic.to_string(),
         since: payload.since.to_owned(),
+        unknown: false,
         values: payload.values.to_owned(),
         computed: payload.computed.map(ToOwned::to_owned),
     })

@@ -12,23 +12,26 @@ use banyan_api::alert::AlertProgress;
 use banyan_api::job::JobState;
 use banyan_core::command::{JobChange, Transition, Transitions};
 use banyan_core::keyspace::job::alert::AlertJob;
-use banyan_core::limits::OUTAGE_MIN_US;
-use banyan_core::state::{Definitions, Outcome};
+use banyan_core::state::{Definitions, Outcome, StateSnapshot};
 use banyan_origin::ProposeError;
 use banyan_runtime::blocking;
 use futures_util::future::join_all;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+use super::interruptions::Between;
 use super::judge::Turn;
 use super::kind::AlertReport;
 use super::monitor::{Assigned, Monitor};
 use super::{AlertKind, Alerts};
 use crate::jobs::{JobKind, encode};
 use crate::layers::Layers;
+use crate::objects::Columns;
 use crate::read::reader::{Consistency, Reader};
 use crate::write::writer::Writer;
 
-/// The time between two turns, unless work is left. The changes within it cost each object one judgement.
+/// The shortest time between two turns, unless work is left. The changes within it cost each object one judgement.
+const TURN_INTERVAL: Duration = Duration::from_millis(50);
+/// The time between two looks at the definitions and the reports, and between two attempts.
 const INTERVAL: Duration = Duration::from_millis(500);
 /// The shortest time between two reports of the same alerts.
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
@@ -42,16 +45,23 @@ struct Runner<'a> {
     layers: &'a Layers,
     reader: &'a Reader,
     writer: &'a Writer,
+    columns: &'a Arc<Columns>,
     monitor: Monitor,
     /// The log time of the last turn, microseconds.
     now_us: u64,
-    /// Since when the cluster refuses writes for lack of disk space.
-    refuses_since: Option<Instant>,
-    /// The log time at which it last ended a long refusal. That is an outage which the log does not show.
-    refused_until_us: u64,
+    /// The state at the last turn, while an alert has a duration.
+    former: Option<StateSnapshot>,
     /// The error of the last turn.
     error: Option<String>,
     reported_at: Instant,
+}
+
+/// When the next turn follows.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Next {
+    AtOnce,
+    OnChange,
+    Later,
 }
 
 impl Alerts {
@@ -60,53 +70,77 @@ impl Alerts {
             layers: &self.layers,
             reader: &self.reader,
             writer: &self.writer,
+            columns: &self.columns,
             monitor: Monitor::default(),
             now_us: 0,
-            refuses_since: None,
-            refused_until_us: 0,
+            former: None,
             error: None,
             reported_at: Instant::now(),
         };
+        let (replica, recent) = (&self.layers.replica, self.layers.broker.recent());
+        let mut checked_at = Instant::now();
         loop {
-            let next_at = Instant::now() + INTERVAL;
-            let has_work_left = runner.take_turn().await;
-            self.bytes.store(runner.monitor.bytes() as u64, Ordering::Relaxed);
-            runner.report().await;
-            if !has_work_left {
+            let (begun_at, revision) = (Instant::now(), replica.applied().revision);
+            let outcome = runner.take_turn().await;
+            let has_durations = runner.monitor.has_durations();
+            runner.former.take_if(|_| !has_durations);
+            recent.keep(has_durations);
+            self.bytes
+                .store((runner.monitor.bytes() + recent.bytes()) as u64, Ordering::Relaxed);
+            if begun_at >= checked_at + INTERVAL {
+                checked_at = begun_at;
+                runner.report().await;
+            }
+            let mut next_at = begun_at;
+            while outcome != Next::AtOnce && next_at < begun_at + INTERVAL {
+                next_at += if outcome == Next::OnChange {
+                    TURN_INTERVAL
+                } else {
+                    INTERVAL
+                };
                 sleep_until(next_at).await;
+                if replica.applied().revision != revision || runner.monitor.is_due(replica.log_time_us()) {
+                    break;
+                }
             }
         }
     }
 }
 
 impl Runner<'_> {
-    /// Returns whether the next turn should follow at once.
-    async fn take_turn(&mut self) -> bool {
+    async fn take_turn(&mut self) -> Next {
         self.advance_clock(self.layers.replica.log_time_us());
-        let may_judge = self.follow_refusal();
         let assigned = self.assigned(&self.layers.replica.definitions());
         let revision = self.layers.replica.applied().revision;
         if assigned.is_empty() {
             self.monitor = Monitor::default();
             self.error = None;
-            return false;
+            return Next::Later;
         }
         if !self.monitor.has_work(&assigned, revision, self.now_us) {
             self.monitor.rest(self.now_us);
-            return false;
+            return Next::OnChange;
         }
+        self.layers.broker.recent().keep(true);
         // Until then, a command of this node's former process can still take effect.
         if !*self.layers.origin.is_open().borrow() {
-            return false;
+            return Next::Later;
         }
         let Ok(snapshot) = self.reader.read(Consistency::Linearizable).await else {
-            return false;
+            return Next::Later;
         };
         if snapshot.log_time_us > self.now_us || self.layers.replica.log_time_us() + CLOCK_SLACK_US < self.now_us {
             self.advance_clock(snapshot.log_time_us);
         }
         let assigned = self.assigned(snapshot.definitions());
         let revision = snapshot.revision;
+        // The end of a refusal is in the log a moment later, and only then do ages leave it out.
+        let may_judge = self.layers.alarms.refusal().is_none() && snapshot.definitions().lapses.refused_since_us == 0;
+        let between = self.between(&snapshot).await;
+        let tables = match may_judge {
+            true => Some(self.monitor.tables_at(self.columns, &snapshot).await),
+            false => None,
+        };
         let mut turn = Turn {
             snapshot,
             now_us: self.now_us,
@@ -116,7 +150,7 @@ impl Runner<'_> {
         // After an error the monitor is void, and the next turn begins with a new one.
         let mut monitor = std::mem::take(&mut self.monitor);
         let (worked, assigned) = blocking::run(move || {
-            let worked = monitor.work(&assigned, &mut turn, may_judge);
+            let worked = monitor.work(&assigned, &mut turn, tables.as_ref(), between.as_ref());
             (worked.map(|()| (monitor, turn.transitions)), assigned)
         })
         .await;
@@ -125,16 +159,28 @@ impl Runner<'_> {
                 self.monitor = monitor;
                 self.error = None;
                 let is_complete = self.commit(&assigned, transitions).await;
-                is_complete && may_judge && self.monitor.has_work(&assigned, revision, self.now_us)
+                match self.monitor.has_work(&assigned, revision, self.now_us) {
+                    _ if !is_complete || !may_judge => Next::Later,
+                    true => Next::AtOnce,
+                    false => Next::OnChange,
+                }
             }
             Err(error) => {
                 if self.error.is_none() {
                     tracing::error!(%error, "alerts cannot read the state");
                 }
                 self.error = Some(error.to_string());
-                false
+                Next::Later
             }
         }
+    }
+
+    /// The writes from the last turn to `snapshot`; `None` if this node does not have them all.
+    async fn between(&mut self, snapshot: &StateSnapshot) -> Option<Between> {
+        let former = self.former.replace(snapshot.clone())?;
+        let taken = self.layers.broker.recent().take(former.revision, snapshot.revision);
+        let batches = timeout(INTERVAL, taken).await.ok()??;
+        Some(Between { former, batches })
     }
 
     /// After a reset of the cluster's time, the schedules are void.
@@ -142,30 +188,13 @@ impl Runner<'_> {
         if now_us + CLOCK_SLACK_US < self.now_us {
             self.monitor = Monitor::default();
             self.now_us = now_us;
-            self.refused_until_us = self.refused_until_us.min(now_us);
         }
         self.now_us = self.now_us.max(now_us);
     }
 
-    /// Returns whether the cluster accepts writes.
-    fn follow_refusal(&mut self) -> bool {
-        if self.layers.alarms.refusal().is_some() {
-            self.refuses_since.get_or_insert_with(Instant::now);
-            return false;
-        }
-        if (self.refuses_since.take()).is_some_and(|since| since.elapsed() >= Duration::from_micros(OUTAGE_MIN_US)) {
-            self.refused_until_us = self.now_us;
-        }
-        true
-    }
-
     fn assigned(&self, definitions: &Definitions) -> Assigned {
         let own = (definitions.alerts.iter()).filter(|(_, alert)| alert.node_id == self.layers.replica.node_id());
-        let mut assigned = Assigned::from_iter(own.map(|(name, alert)| (name.clone(), alert.clone())));
-        for AlertJob { input, .. } in assigned.values_mut() {
-            input.ages_from_us = input.ages_from_us.max(self.refused_until_us);
-        }
-        assigned
+        own.map(|(name, alert)| (name.clone(), alert.clone())).collect()
     }
 
     /// Returns whether no command has failed. The objects of the others are due again.
@@ -237,17 +266,13 @@ impl Runner<'_> {
         }
     }
 
-    /// Stores the reports that have changed. The end of a start is reported at once, and so is the end of a long refusal, which a
-    /// restarted node does not know.
+    /// Stores the reports that have changed. The end of a start is reported at once.
     async fn report(&mut self) {
         let is_due = self.reported_at.elapsed() >= REPORT_INTERVAL;
         let mut writes = Vec::new();
         let definitions = self.layers.replica.definitions();
         let assigned = self.assigned(&definitions);
         for (name, alert) in assigned.iter().filter(|(_, alert)| !alert.input.is_deleted) {
-            if (definitions.alerts.get(name)).is_some_and(|stored| stored.input.ages_from_us < self.refused_until_us) {
-                writes.push(self.writer.write_as_node(self.command(name, alert, Vec::new()).into()));
-            }
             let stored = AlertKind::shown(alert).1;
             let progress = match &self.error {
                 Some(error) => AlertProgress {
