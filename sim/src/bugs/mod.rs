@@ -908,6 +908,38 @@ pub const BUGS: &[PlantedBug] = &[
         budget: 10,
         needs: &[],
     },
+    PlantedBug {
+        id: "evidence",
+        planted_in: &[PlantedIn::Code(Bug::ExpiryAsEvidence)],
+        what: "an expired value clears the alert that it has raised",
+        invariants: &["I-96"],
+        budget: 10,
+        needs: &[],
+    },
+    PlantedBug {
+        id: "interruption",
+        planted_in: &[PlantedIn::Code(Bug::UnseenInterruption)],
+        what: "the duration of an alert goes on after a short state that ends its condition",
+        invariants: &["I-96"],
+        budget: 40,
+        needs: &[],
+    },
+    PlantedBug {
+        id: "row",
+        planted_in: &[PlantedIn::Code(Bug::UnjudgedRow)],
+        what: "alerts that follow a table do not judge a changed row",
+        invariants: &["I-96", "I-97"],
+        budget: 10,
+        needs: &[],
+    },
+    PlantedBug {
+        id: "cell",
+        planted_in: &[PlantedIn::Code(Bug::PatchedSharedCell)],
+        what: "a record replaces a cell that also comes from other topics",
+        invariants: &["I-76", "I-77"],
+        budget: 10,
+        needs: &[],
+    },
 ];
 
 /// Finds a bug by its id.

@@ -166,7 +166,7 @@ pub const REQUIRED_OF_WORKERS: &[&str] = &[WORKERS_DONE, WORKERS_DEAD_LETTERS, F
 pub const REQUIRED_OF_SINKS: &[&str] = &[FLEET_RECEIPTS, FLEET_SESSION_GAPS, SINK_REPETITIONS];
 
 /// The same for the scenario `alerts`.
-pub const REQUIRED_OF_ALERTS: &[&str] = &[ALERTS_ON_TIME, ALERTS_KEPT, ALERT_OUTAGES];
+pub const REQUIRED_OF_ALERTS: &[&str] = &[ALERTS_ON_TIME, ALERTS_KEPT, ALERTS_UNKNOWN, ALERT_OUTAGES];
 /// The same for the scenario `queries`.
 pub const REQUIRED_OF_QUERIES: &[&str] = &[QUERY_STATES, QUERY_RIGHTS_CHANGES];
 
@@ -298,6 +298,8 @@ pub const ALERT_RUNS: &str = "runs with alerts";
 pub const ALERTS_ON_TIME: &str = "alerts that were on time";
 /// The same for a raised alert whose values decide nothing.
 pub const ALERTS_KEPT: &str = "alerts that have kept their state";
+/// Transitions to a state that a lost value keeps.
+pub const ALERTS_UNKNOWN: &str = "unknown alerts";
 /// Outages of a cluster that has alerts.
 pub const ALERT_OUTAGES: &str = "outages with alerts";
 /// Answered queries of views.

@@ -17,6 +17,7 @@ pub(super) enum Question {
     Different,
     ByCity,
     WithoutState,
+    Behind,
 }
 
 /// A question, and whether the customer asks it; otherwise the administrator does.
@@ -50,7 +51,13 @@ struct World {
 }
 
 impl Question {
-    pub(super) const ALL: [Self; 4] = [Self::Lowest, Self::Different, Self::ByCity, Self::WithoutState];
+    pub(super) const ALL: [Self; 5] = [
+        Self::Lowest,
+        Self::Different,
+        Self::ByCity,
+        Self::WithoutState,
+        Self::Behind,
+    ];
 
     pub(super) fn parameters(self) -> Value {
         let mut parameters = match self {
@@ -58,6 +65,11 @@ impl Question {
             Self::Different => json!({ "where": "$.state != $.meta", "limit": 6 }),
             Self::ByCity => json!({ "group_by": "topic[1]", "total": "$.state.battery" }),
             Self::WithoutState => json!({ "where": "!$.state", "count": true }),
+            Self::Behind => json!({
+                "where": "$.state.battery <= $.meta.battery || length($) == 2 && $.state.battery > 8 || $.meta.battery == '11'",
+                "select": ["$.meta.battery", "$.state.battery"],
+                "limit": 300,
+            }),
         };
         parameters["filter"] = "f/+/+".into();
         parameters
@@ -70,6 +82,9 @@ impl Question {
             Self::Different => meta != state,
             Self::ByCity => true,
             Self::WithoutState => state.is_none(),
+            Self::Behind => {
+                meta.zip(*state).is_some_and(|(meta, state)| state <= meta || state > 8) || *meta == Some(11)
+            }
         }));
         found.sort_by_key(|(_, [_, state])| state.filter(|_| self == Self::Lowest));
         let limit = self.parameters()["limit"].as_u64().unwrap_or(0) as usize;

@@ -1,5 +1,5 @@
-//! Two alerts watch the cold rooms of both customers, while an operator changes and deletes them. The rooms report, fall silent, send values
-//! of the wrong type, expire and are deleted, and their owners delete and forge alert topics.
+//! Two alerts watch the cold rooms of both customers, while an operator changes and deletes them. The rooms report, fall silent, send `null`
+//! and values of the wrong type, expire and are deleted, and their owners delete and forge alert topics.
 //!
 //! Each transition has a cause in the values over time (I-96), and a healthy cluster makes each within 2 s (I-97). Each customer lists exactly
 //! the raised alerts that it may read.
@@ -49,8 +49,10 @@ impl Feature for Alerts {
 
     fn act_on(&self, cluster: &mut Cluster, world: &World) {
         self.0.borrow_mut().now = cluster.now();
-        if let Some(healthy_from) = world.healed_at.get().map(|at| at + SETTLING_US)
-            && let Err(breach) = self.0.borrow().check_current(world, Some(healthy_from))
+        let healthy_from = world.healed_at.get().map(|at| at + SETTLING_US);
+        self.0.borrow_mut().healthy_from = healthy_from;
+        if healthy_from.is_some()
+            && let Err(breach) = self.0.borrow().check_current(world, healthy_from)
         {
             world.fail(breach);
         }
@@ -162,7 +164,18 @@ async fn run_room(world: &World, customer: &Customer, room: &str) {
             5 | 6 => ("PUT", alert, body),
             7..10 => ("PUT", topic("meta"), body),
             10 => {
-                body["size"] = "large".into();
+                body["size"] = if client.random.random() {
+                    "large".into()
+                } else {
+                    Value::Null
+                };
+                ("PUT", topic("probe"), body)
+            }
+            11..15 => {
+                // A state that lasts less than a turn of the alerts.
+                let (_, mut brief) = client.new_body();
+                brief["size"] = 4.into();
+                client.request("PUT", &topic("probe"), &brief).await;
                 ("PUT", topic("probe"), body)
             }
             _ => ("PUT", topic("probe"), body),

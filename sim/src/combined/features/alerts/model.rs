@@ -15,7 +15,7 @@ use crate::combined::Breach;
 use crate::combined::journal::{Entry, body_of};
 use crate::combined::world::World;
 use crate::history::Time;
-use crate::invariants::coverage::{ALERT_OUTAGES, ALERTS_KEPT, ALERTS_ON_TIME};
+use crate::invariants::coverage::{ALERT_OUTAGES, ALERTS_KEPT, ALERTS_ON_TIME, ALERTS_UNKNOWN};
 
 pub(super) const NAMES: [&str; 2] = ["big", "silent"];
 pub(super) const ROOMS: [&str; 3] = ["r0", "r1", "r2"];
@@ -24,7 +24,7 @@ pub(super) const SILENCE_S: u64 = 3;
 const S: u64 = 1_000_000;
 /// The most by which a node's estimate of log time differs from the time of an entry.
 const SLACK_US: u64 = S + S / 2;
-/// With this time between two entries, the cluster had an outage: its clients never rest.
+/// With this time between two entries, the cluster had an outage, or its clock has jumped: its clients never rest.
 const OUTAGE_US: u64 = 65 * S;
 /// The promise, for each of the two transitions that lead to a raised alert.
 const DELAY_MAX_US: Time = 2 * S;
@@ -72,6 +72,18 @@ struct Watched {
     /// The values of its topic, by revision: the `since` of one that the alert has written, or `None` for a forged one.
     values: BTreeMap<u64, Option<Option<String>>>,
     touched_at: Time,
+    /// Whether a client has deleted its topic since the alert has written that.
+    is_dismissed: bool,
+    /// The revision at which its present wait has begun.
+    begun_revision: u64,
+}
+
+/// A long time between two entries.
+struct Gap {
+    from_us: u64,
+    to_us: u64,
+    /// The part of it that has really passed.
+    real_us: u64,
 }
 
 #[derive(Default)]
@@ -83,7 +95,10 @@ pub(super) struct Model {
     /// The simulated time, which the feature advances.
     pub now: Time,
     log_time_us: u64,
-    outage_end_us: u64,
+    logged_at: Time,
+    gaps: Vec<Gap>,
+    /// From this time on, no alert changes its node.
+    pub healthy_from: Option<Time>,
     /// Whether log time was set back, so that stored times prove nothing.
     is_time_reset: bool,
 }
@@ -106,10 +121,14 @@ impl Model {
         self.is_time_reset |= now_us < self.log_time_us;
         // The first entry with a time ends no outage.
         if self.log_time_us > 0 && now_us >= self.log_time_us + OUTAGE_US {
-            self.outage_end_us = now_us;
+            self.gaps.push(Gap {
+                from_us: self.log_time_us,
+                to_us: now_us,
+                real_us: self.now - self.logged_at,
+            });
             world.count(ALERT_OUTAGES, 1);
         }
-        self.log_time_us = now_us;
+        (self.log_time_us, self.logged_at) = (now_us, self.now);
         let revisions = &entry.effects.revisions;
         for change in &entry.effects.applied.changes {
             self.record(world, change).map_err(|text| ("I-96", text))?;
@@ -133,6 +152,14 @@ impl Model {
                             )
                         })?;
                         let watched = self.watched.entry(key).or_default();
+                        let since = |state: Option<AlertState>| state.map(|state| state.since_us);
+                        if since(watched.state) != since(transition.state) {
+                            watched.begun_revision = *revisions.start();
+                        }
+                        world.count(
+                            ALERTS_UNKNOWN,
+                            transition.state.is_some_and(|state| state.is_unknown).into(),
+                        );
                         (watched.state, watched.revision) = (transition.state, *revisions.start());
                     }
                 }
@@ -187,6 +214,7 @@ impl Model {
                 (None, Some(since)) if is_own_deletion => world.count(since.as_ref().map_or(CORRECTED, |_| CLEARED), 1),
                 (None, _) => watched.touched_at = self.now,
             }
+            watched.is_dismissed = written.is_none() && (watched.is_dismissed || record.is_none() && !is_own_deletion);
             if record.is_some() && written.is_none() {
                 watched.touched_at = self.now;
             }
@@ -236,31 +264,38 @@ impl Model {
         let holds = |room: &Room, at_us: u64| match (room.probe, definition.size_min) {
             (Probe::Value { size, .. }, Some(size_min)) => size >= Some(size_min),
             (Probe::Value { timestamp_us, .. }, None) => {
-                is_after(at_us, timestamp_us.max(self.outage_end_us) + SILENCE_S * S)
+                is_after(at_us, self.silent_from_us(timestamp_us) + SILENCE_S * S)
             }
             _ => false,
         };
-        match (former, transition.state) {
-            (None, None) => Ok(()),
-            (Some(former), None) => {
-                let ends = |room: &Room| match (room.probe, definition.size_min) {
-                    _ if !room.exists() => true,
-                    (Probe::Value { size: Some(size), .. }, Some(size_min)) => {
-                        size < if former.is_raised { 3 } else { size_min }
-                    }
-                    (Probe::Value { size: None, .. }, Some(_)) => false,
-                    (_, Some(_)) => !former.is_raised,
-                    (Probe::Value { timestamp_us, .. }, None) => {
-                        is_after(timestamp_us + SILENCE_S * S, former.since_us)
-                    }
-                    (probe, None) => probe == Probe::Deleted,
-                };
-                require(
-                    definition.is_deleted || seen.iter().any(ends),
-                    "its condition has not ended",
+        let is_dismissed = watched.is_some_and(|watched| watched.is_dismissed);
+        let ends = |former: AlertState, room: &Room| match (room.probe, definition.size_min) {
+            (Probe::Deleted, _) => true,
+            (Probe::Value { size: Some(size), .. }, Some(size_min)) => {
+                size < if former.is_raised { 3 } else { size_min }
+            }
+            (Probe::Value { timestamp_us, .. }, None) => {
+                // An outage may have begun the age again.
+                let gap_end_us = self.gaps.last().map_or(0, |gap| gap.to_us);
+                is_after(
+                    timestamp_us.max(gap_end_us * u64::from(!former.is_raised)) + SILENCE_S * S,
+                    former.since_us,
                 )
             }
+            // The value is lost. Below feature level 8, a state does not know that it was there.
+            _ if former.is_raised => is_dismissed || former.causes.is_none() && !room.exists(),
+            _ => !room.exists() || former.causes.is_none(),
+        };
+        match (former, transition.state) {
+            (None, None) => Ok(()),
+            (Some(former), None) => require(
+                definition.is_deleted || seen.iter().any(|room| ends(former, room)),
+                "its condition has not ended",
+            ),
             (former, Some(next)) => {
+                let is_interrupted =
+                    |former: AlertState| !former.is_raised && seen.iter().any(|room| ends(former, room));
+                let former = former.filter(|former| is_kept(next) || !is_interrupted(*former));
                 let is_continued = former.is_none_or(|former| former.since_us == next.since_us || self.is_time_reset);
                 require(is_continued, "its duration had begun before")?;
                 if former.is_none() {
@@ -270,6 +305,15 @@ impl Model {
                 if next.is_raised && !former.is_some_and(|former| former.is_raised) {
                     let has_waited = is_after(self.log_time_us, next.since_us + definition.duration_us);
                     require(has_waited, "its duration has not passed")?;
+                    let begun_revision = watched.map_or(0, |watched| watched.begun_revision);
+                    let interrupts = |room: &Room| {
+                        room.revision > begun_revision
+                            && self.healthy_from.is_some_and(|from| room.seen_at > from)
+                            && former.is_some_and(|former| definition.size_min.is_some() && ends(former, room))
+                            && room.exists()
+                            && !is_after(room.log_time_us, next.since_us + definition.duration_us)
+                    };
+                    require(!versions.iter().any(interrupts), "its condition has ended for a moment")?;
                     require(
                         seen.iter().any(|room| holds(room, self.log_time_us)),
                         "its condition does not hold",
@@ -285,6 +329,20 @@ impl Model {
                 )
             }
         }
+    }
+
+    /// The earliest time from which the silence after a report may count.
+    fn silent_from_us(&self, timestamp_us: u64) -> u64 {
+        self.gaps.iter().fold(timestamp_us, |from_us, gap| {
+            let may_have_passed = from_us + SILENCE_S * S < gap.from_us + SLACK_US;
+            let jump_us = (gap.to_us - gap.from_us).saturating_sub(gap.real_us + SLACK_US);
+            match from_us {
+                _ if may_have_passed || from_us >= gap.to_us => from_us,
+                _ if gap.real_us >= OUTAGE_US && jump_us == 0 => gap.to_us,
+                _ if jump_us >= OUTAGE_US => gap.to_us.min(from_us + jump_us),
+                _ => from_us,
+            }
+        })
     }
 
     /// I-97: each alert topic is as the present values demand. With `healthy_from`, only those whose cause has lasted for long enough since
@@ -303,11 +361,10 @@ impl Model {
                 let watched = self.watched.get(&(name.clone(), root.clone())).unwrap_or(&unwatched);
                 let is_raised = watched.state.is_some_and(|state| state.is_raised);
                 let (expected, wait_us) = match (room.probe, definition.size_min) {
-                    _ if !room.exists() => (Some(false), 0),
                     (Probe::Value { size: Some(size), .. }, Some(size_min)) if size >= size_min => {
                         (Some(true), definition.duration_us)
                     }
-                    (Probe::Value { size: Some(..3), .. }, Some(_)) | (Probe::Deleted, None) => (Some(false), 0),
+                    (Probe::Value { size: Some(..3), .. }, Some(_)) | (Probe::Deleted, _) => (Some(false), 0),
                     // After a reset, its timestamp may be in the future.
                     (Probe::Value { .. }, None) if !self.is_time_reset => (Some(true), SILENCE_S * S),
                     _ => (None, 0),
