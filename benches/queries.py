@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Queries of objects on one node, whose devices have the topics fleet/CITY/ID/{meta,state,desired,presence}.
 
-`scan` needs PostgreSQL. benches/README.md describes when each experiment fails. The others still run after a failure.
+`scan` needs PostgreSQL, `shapes` also DuckDB, and `instructions` Valgrind. benches/README.md describes when each
+experiment fails. The others still run after a failure.
 """
 
 import json
@@ -17,9 +18,11 @@ from typing import Any
 from cluster import OFFSET, metric
 from query_crowd import crowd
 from query_dashboards import dashboards
+from query_instructions import instructions
 from query_lag import live
 from query_paths import paths
 from query_scan import scan
+from query_shapes import shapes
 from script import IS_SMALLEST, new_parser, report, run_experiments, sized
 from users import Http
 from vehicles import (
@@ -144,7 +147,8 @@ def main() -> None:
 
         return run
 
-    run_experiments(new_parser(__doc__, sizes), *map(continuing, (scan, dashboards, paths, one, scaling, live, crowd)))
+    experiments = scan, shapes, instructions, dashboards, paths, one, scaling, live, crowd
+    run_experiments(new_parser(__doc__, sizes), *map(continuing, experiments))
     if failed:
         sys.exit(f"failed: {' '.join(failed)}")
 

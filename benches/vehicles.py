@@ -34,6 +34,9 @@ sizes.add_argument("--over", choices=("city", "fleet"), help="live: only the que
 sizes.add_argument("--seconds", type=float, default=sized(15, 1), help="live and crowd: of each measurement")
 sizes.add_argument("--crowd", type=int, default=sized(1_000, 10), help="crowd: queries at once")
 sizes.add_argument("--cgroup", type=Path, help="crowd: a control group in which the node gets one with 512 MiB")
+sizes.add_argument("--shaped", type=int, default=sized(10_000, 300), help="shapes: the devices of each")
+sizes.add_argument("--shape", choices=("4 topics", "40 topics", "60 fields"), help="shapes and instructions: only this")
+sizes.add_argument("--profiles", type=Path, help="instructions: a folder that keeps them, for callgrind_annotate")
 SIZES = sizes.parse_known_args()[0]
 
 CITIES = [f"city-{number:02}" for number in range(100)]
