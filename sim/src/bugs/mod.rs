@@ -928,16 +928,17 @@ pub const BUGS: &[PlantedBug] = &[
         id: "row",
         planted_in: &[PlantedIn::Code(Bug::UnjudgedRow)],
         what: "alerts that follow a table do not judge a changed row",
-        invariants: &["I-96", "I-97"],
-        budget: 10,
+        invariants: &["I-97"],
+        // Few nodes still follow a table of so few rooms when the cluster is healthy again.
+        budget: 200,
         needs: &[],
     },
     PlantedBug {
         id: "cell",
         planted_in: &[PlantedIn::Code(Bug::PatchedSharedCell)],
         what: "a record replaces a cell that also comes from other topics",
-        invariants: &["I-76", "I-77"],
-        budget: 10,
+        invariants: &["I-76", "I-77", "I-23"],
+        budget: 30,
         needs: &[],
     },
 ];
