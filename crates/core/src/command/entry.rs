@@ -103,7 +103,7 @@ pub enum Item {
     /// Change the desired membership.
     MemberChange(MemberChange),
     /// This entry may be the first after an outage of the cluster. Apply decides that, because the leader may not have applied the entries
-    /// before it.
+    /// before it. Also ends the outage that [`Refuse`](Self::Refuse) has begun.
     Resume {
         /// The leader had contact with a quorum until this log time, although nothing was written.
         contact_until_us: u64,

@@ -7,8 +7,9 @@
 //! ```
 //!
 //! One task runs all alerts of a node, so a changed object is read and parsed once for all of them. Columns show which objects need
-//! not be read at all. It compares what should be with what is, at the latest snapshot. So it holds nothing that its successor needs, and judging an object again does no harm. The pending and
-//! raised objects are rows of the state, so another node continues where this one has stopped (ADR 32).
+//! not be read at all. The task compares what should be with what is, at the latest snapshot. So it holds nothing that its
+//! successor needs, and judging an object again does no harm. The pending and raised objects are rows of the state, so another
+//! node continues where this one has stopped (ADR 32).
 //!
 //! | module | responsibility |
 //! |---|---|
