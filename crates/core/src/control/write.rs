@@ -22,12 +22,16 @@ pub struct WriteProperties {
 /// The start of the year 2001, microseconds. A device that has restarted without the time counts from 1970 or 2000.
 const PLAUSIBLE_FROM_US: u64 = 978_307_200_000_000;
 
-/// Parses the user properties of a write or deletion at the cluster's time `now_us`. A `timestamp` that is no plausible time belongs to
-/// the client, whose program may not know that the name has a meaning.
+/// Parses the user properties of a write or deletion. A `timestamp` that is no plausible time belongs to the client, whose program may
+/// not know that the name has a meaning. Only that property needs the cluster's time, which `now_us` reads.
 ///
 /// # Errors
 /// A control property is invalid, misspelt or misplaced, or a condition lacks `banyan-`.
-pub fn of_write(metadata: &Metadata, names: ControlNames, now_us: u64) -> Result<WriteProperties, ControlError> {
+pub fn of_write(
+    metadata: &Metadata,
+    names: ControlNames,
+    now_us: impl Fn() -> u64,
+) -> Result<WriteProperties, ControlError> {
     let (mut own_us, mut prefixed_us, mut condition) = (None, None, Condition::None);
     let is_removed = |name: &str| match names.meaning(name) {
         Some(Control::Timestamp) => name != Control::Timestamp.name(),
@@ -51,7 +55,7 @@ pub fn of_write(metadata: &Metadata, names: ControlNames, now_us: u64) -> Result
                 prefixed_us = prefixed_us.or(Some(timestamp_us(value)?.ok_or(ControlError::TimestampForm)?));
             }
             Control::Timestamp if own_us.is_none() => {
-                let plausible = PLAUSIBLE_FROM_US..=now_us.saturating_add(TIMESTAMP_AHEAD_MAX_US);
+                let plausible = PLAUSIBLE_FROM_US..=now_us().saturating_add(TIMESTAMP_AHEAD_MAX_US);
                 own_us = parse_timestamp_us(value)
                     .ok()
                     .flatten()

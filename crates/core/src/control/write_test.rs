@@ -14,11 +14,11 @@ fn metadata(user_properties: &[(&str, &str)]) -> Metadata {
 const NOW_US: u64 = 1_800_000_000_000_000;
 
 fn written(user_properties: &[(&str, &str)]) -> WriteProperties {
-    of_write(&metadata(user_properties), ControlNames::default(), NOW_US).unwrap()
+    of_write(&metadata(user_properties), ControlNames::default(), || NOW_US).unwrap()
 }
 
 fn refused(user_properties: &[(&str, &str)]) -> ControlError {
-    of_write(&metadata(user_properties), ControlNames::default(), NOW_US).unwrap_err()
+    of_write(&metadata(user_properties), ControlNames::default(), || NOW_US).unwrap_err()
 }
 
 #[test]
@@ -105,7 +105,7 @@ fn other_metadata_survives_the_removal_of_a_condition() {
             .as_ref()
             .unwrap(),
         ControlNames::default(),
-        NOW_US,
+        || NOW_US,
     )
     .unwrap();
     assert_eq!((found.condition, found.metadata), (Condition::Present, kept));
@@ -163,7 +163,10 @@ fn a_condition_without_the_prefix_is_refused_unless_it_is_listed() {
     for control in [Control::IfRevision, Control::IfAbsent, Control::IfPresent] {
         let properties = [(control.name(), "1")];
         assert_eq!(refused(&properties), ControlError::BareCondition(control.name()));
-        let listed = of_write(&metadata(&properties), ControlNames::default().leaving(control), NOW_US).unwrap();
+        let listed = of_write(&metadata(&properties), ControlNames::default().leaving(control), || {
+            NOW_US
+        })
+        .unwrap();
         assert_eq!(
             (listed.condition, listed.metadata),
             (Condition::None, metadata(&properties))

@@ -206,6 +206,12 @@ impl Connection {
         )
     }
 
+    /// Whether the CONNACK that is still to be sent needs [`Registered::reply_topic`].
+    #[must_use]
+    pub fn wants_reply_topic(&self) -> bool {
+        matches!(&self.phase, Phase::Registering(pending) if pending.wants_response_information)
+    }
+
     /// The response to [`Effect::Authenticated`]: sends CONNACK; packets received in the meantime can now be decoded.
     pub fn on_registered(&mut self, result: RegisterResult, now_ms: u64, out: &mut Vec<Effect>) {
         let Phase::Registering(pending) = &mut self.phase else {

@@ -117,7 +117,6 @@ enum Phase {
 }
 
 /// One client's connection. See the [module](self) for how to drive it.
-#[derive(Debug)]
 pub struct Connection {
     settings: Arc<ConnectionSettings>,
     /// Used to generate an identifier for a client without one.
@@ -126,8 +125,8 @@ pub struct Connection {
     client: ClientTerms,
     session: SessionTerms,
     timers: Timers,
-    /// See [`set_cluster_time`](Self::set_cluster_time).
-    cluster_time_us: u64,
+    /// See [`set_cluster_clock`](Self::set_cluster_clock).
+    cluster_clock: Box<dyn Fn() -> u64 + Send + Sync>,
     pace: PublishPace,
     acks: AckQueue,
     inbound: Inbound,
@@ -168,7 +167,7 @@ impl Connection {
             client: ClientTerms::unknown(),
             session: SessionTerms::default(),
             timers: Timers::new(now_ms, settings.connect_timeout_ms),
-            cluster_time_us: u64::MAX,
+            cluster_clock: Box::new(|| u64::MAX),
             pace: PublishPace::new(settings.publish_rate_max),
             acks: AckQueue::default(),
             inbound: Inbound::default(),
@@ -192,9 +191,9 @@ impl Connection {
         }
     }
 
-    /// Sets the time by which the user property `timestamp` of the next messages is judged, microseconds since the Unix epoch.
-    pub const fn set_cluster_time(&mut self, time_us: u64) {
-        self.cluster_time_us = time_us;
+    /// Sets the clock by which the user property `timestamp` is judged. It returns microseconds since the Unix epoch.
+    pub fn set_cluster_clock(&mut self, now_us: impl Fn() -> u64 + Send + Sync + 'static) {
+        self.cluster_clock = Box::new(now_us);
     }
 
     /// Whether the client has identified itself as a bridge of MQTT 3.1.1.

@@ -259,7 +259,7 @@ impl Connection {
         }
         let publisher = self.client.publisher.clone();
         if publish.retain {
-            let properties = control::of_write(&publish.metadata, self.settings.control_names, self.cluster_time_us)?;
+            let properties = control::of_write(&publish.metadata, self.settings.control_names, &self.cluster_clock)?;
             Ok(write(topic, publish, publisher, properties))
         } else {
             control::check_names(&publish.metadata, PropertyCarrier::Event)?;

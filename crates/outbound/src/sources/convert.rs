@@ -124,7 +124,7 @@ impl Converter<'_> {
                 (written.map_err(|error| error.to_string())?, time_us)
             }
             // Its timestamp counts as that of any client. A condition would name a revision of another system.
-            None => match control::of_write(metadata, self.foreign_names(), self.node.log_time_us()) {
+            None => match control::of_write(metadata, self.foreign_names(), || self.node.log_time_us()) {
                 Ok(write) if is_value => (write.metadata, write.timestamp_us),
                 _ => (metadata.clone(), None),
             },

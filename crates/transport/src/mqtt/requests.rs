@@ -461,7 +461,10 @@ impl Task {
                 time_us: self.service.log_time_us(),
                 start_id: LocalNode::snapshot(&self.service).start_id(self.service.node_id()),
                 expires_at_us: self.access.expires_at_us(),
-                reply_topic: self.access.reply_topic(),
+                reply_topic: match self.connection.wants_reply_topic() {
+                    true => self.access.reply_topic(),
+                    false => None,
+                },
                 ..registered
             }
         }))

@@ -73,7 +73,9 @@ pub(super) fn run(
     stop: CancellationToken,
     permit: AdmissionPermit,
 ) -> impl Future<Output = ()> {
-    let connection = Connection::new(Arc::clone(&settings.connection), service.random(), 0);
+    let mut connection = Connection::new(Arc::clone(&settings.connection), service.random(), 0);
+    let clock = service.clone();
+    connection.set_cluster_clock(move || clock.now_us());
     let answers = Arc::<Answers>::default();
     let mut task = Task {
         stream,
@@ -436,7 +438,6 @@ impl Task {
             let before = self.read.len();
             if before > 0 && self.wants_read() {
                 let now_ms = self.now_ms();
-                self.connection.set_cluster_time(self.service.now_us());
                 self.connection.on_bytes(&mut self.read, now_ms, &mut self.effects);
             }
             if self.effects.is_empty() {

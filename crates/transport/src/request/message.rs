@@ -105,7 +105,7 @@ pub(crate) fn write_properties(
 ) -> Result<WriteProperties, ControlError> {
     names.map_or_else(
         || Ok(plain(metadata.clone())),
-        |names| control::refuse_sequence(metadata).and_then(|()| control::of_write(metadata, names, now_us)),
+        |names| control::refuse_sequence(metadata).and_then(|()| control::of_write(metadata, names, || now_us)),
     )
 }
 

@@ -269,7 +269,7 @@ fn acknowledgements_fit_into_the_packet_size_of_the_client() {
 #[test]
 fn timestamp_and_conditions_are_read() {
     let mut harness = Harness::connected(V5);
-    harness.connection.set_cluster_time(1_800_000_000_000_000);
+    harness.connection.set_cluster_clock(|| 1_800_000_000_000_000);
     let time = ("timestamp", "1700000000.5");
     let publish = with_user_properties(&[time, ("banyan-if-revision", "3"), ("k", "v")], 1);
     let (_, operation) = proposed(&harness.publish(publish));
