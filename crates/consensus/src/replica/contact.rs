@@ -138,7 +138,11 @@ impl Replica {
         if answer.is_ok() && (self.shared.availability).record_contact(now_us, self.applied().log_time_us) {
             let file = self.contact_file.clone();
             // A slow disk must not delay the next confirmation, and a full one is no reason to stop.
-            tasks::spawn(async move { drop(blocking::run_in_background(move || file.save(now_us)).await) });
+            tasks::spawn(async move {
+                if let Err(error) = blocking::run_in_background(move || file.save(now_us)).await {
+                    tracing::debug!(%error, "the time of the last contact was not saved");
+                }
+            });
         }
         let mut contact = self.contact.lock();
         contact.refusal = None;
