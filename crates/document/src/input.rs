@@ -39,9 +39,14 @@ pub(crate) enum Reading {
 }
 
 impl Reading {
-    /// Whether it needs all that is at its path.
+    /// Whether it needs the payload at its path.
     pub const fn needs_value(self) -> bool {
         matches!(self, Self::Value(_) | Self::Text | Self::Json | Self::Whole)
+    }
+
+    /// Whether it also needs the payloads of the topics beneath its path.
+    pub const fn needs_children(self) -> bool {
+        self.needs_value() && !matches!(self, Self::Value(Shape::Simple) | Self::Text)
     }
 }
 
@@ -86,6 +91,15 @@ impl Input {
             _ => bytes.extend(b"field"),
         }
         xxh3_64(&bytes)
+    }
+
+    /// The input of the column that serves it. Conditions, orders and groups share the column of a path.
+    #[must_use]
+    pub fn into_column(mut self) -> Self {
+        if self.reading == Reading::Value(Shape::Simple) {
+            self.reading = Reading::Value(Shape::Own);
+        }
+        self
     }
 
     /// Whether it is the timestamp of the newest topic that it needs.

@@ -30,6 +30,8 @@ pub(crate) enum Miss {
 /// The form in which a test needs a topic that has both a value and children.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Shape {
+    /// As [`Own`](Self::Own), for a test that finds the same in every JSON object. Of the children, only their existence matters.
+    Simple,
     /// Its own value, unless that is a JSON object.
     Own,
     /// Its own value if that is an array, or else its children.
@@ -67,7 +69,7 @@ impl<'a> Node<'a> {
     pub fn shaped(self, shape: Shape) -> &'a Value {
         match (self.innermost().value, shape) {
             (Value::Object(_), _) => self.value,
-            (own @ Value::Array(_), _) | (own, Shape::Own) => own,
+            (own @ Value::Array(_), _) | (own, Shape::Simple | Shape::Own) => own,
             (_, Shape::Members) => self.value,
         }
     }

@@ -42,7 +42,7 @@ impl<'de> DeserializeSeed<'de> for Pruner<'_> {
             self.spellings.borrow_mut().push((key, simple.into()));
             return Value::parse(text).map_err(D::Error::custom);
         }
-        match self.paths.is_whole {
+        match self.paths.is_read {
             true => Value::deserialize(deserializer),
             // `IgnoredAny` would accept lone surrogates, huge numbers and any depth.
             false => deserializer.deserialize_any(self),

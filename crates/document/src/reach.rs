@@ -1,7 +1,7 @@
 //! What some [inputs](Input) read of an object: the topics that they need, and the parts of their payloads.
 //!
 //! A path needs the topics along it, because it may continue in their values. It also needs the topics beneath its end, but a test of
-//! existence and an age need only their timestamps. No other topic can change an input.
+//! existence, an age and a simple value need only their timestamps. No other topic can change an input.
 
 use std::collections::BTreeMap;
 
@@ -46,7 +46,9 @@ pub enum Need {
 pub(crate) struct Paths {
     /// Whether a path ends here.
     is_named: bool,
-    pub is_whole: bool,
+    /// Whether the payload here is read whole, and whether those of the topics beneath are too.
+    pub is_read: bool,
+    is_whole: bool,
     /// Whether a string is kept if it holds a date.
     pub keeps_date: bool,
     /// The [key](Input::key) under which the text of the value is kept.
@@ -56,6 +58,7 @@ pub(crate) struct Paths {
 
 pub(crate) static NOTHING: Paths = Paths {
     is_named: false,
+    is_read: false,
     is_whole: false,
     keeps_date: false,
     spelled_as: None,
@@ -63,6 +66,7 @@ pub(crate) static NOTHING: Paths = Paths {
 };
 static WHOLE: Paths = Paths {
     is_named: true,
+    is_read: true,
     is_whole: true,
     keeps_date: false,
     spelled_as: None,
@@ -104,7 +108,7 @@ impl Reach {
         while !paths.is_whole {
             let Some(rest) = topic.get(end + 1..) else {
                 return match paths.is_named {
-                    _ if paths.has_fields() => Need::Value,
+                    _ if paths.needs_value() => Need::Value,
                     true => Need::Time(end),
                     false => need,
                 };
@@ -152,7 +156,8 @@ impl Paths {
         match selectors {
             [] => {
                 self.is_named = true;
-                self.is_whole |= input.reading.needs_value();
+                self.is_read |= input.reading.needs_value();
+                self.is_whole |= input.reading.needs_children();
                 self.keeps_date |= input.reading == Reading::HoldsDate;
                 if input.reading == Reading::Json {
                     self.spelled_as = Some(input.key());
@@ -161,7 +166,7 @@ impl Paths {
             [Selector::Name(name), rest @ ..] if name != OWN_VALUE && rest.len() < DEPTH_MAX => {
                 self.fields.entry(name.clone()).or_default().add(rest, input);
             }
-            _ => self.is_whole = true,
+            _ => (self.is_read, self.is_whole) = (true, true),
         }
     }
 
@@ -180,7 +185,7 @@ impl Paths {
 
     /// Whether more than a short payload can matter.
     pub fn needs_value(&self) -> bool {
-        self.is_whole || self.has_fields()
+        self.is_read || self.has_fields()
     }
 
     pub fn is_empty(&self) -> bool {

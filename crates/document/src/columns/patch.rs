@@ -98,6 +98,8 @@ fn effect(written: Written<'_>, input: &Input, need: Need, (cells, row): (&Cells
             Datum::Number(newest_us) if newest_us > part.fields.timestamp_us as f64 => None,
             _ => Some(Effect::Replaces),
         },
+        // A child decides a simple value only if its parent has none.
+        (Need::Time(_), _) if input.reading.needs_value() => None,
         (Need::Time(bytes), 0) => Some(match input.reading {
             Reading::HoldsDate if bytes != part.fields.topic.len() => Effect::None,
             _ => Effect::Replaces,

@@ -198,7 +198,7 @@ impl Operator {
         })
     }
 
-    const fn is_order(self) -> bool {
+    pub(super) const fn is_order(self) -> bool {
         !matches!(self, Self::Equal | Self::NotEqual)
     }
 

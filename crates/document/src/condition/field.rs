@@ -20,6 +20,9 @@ impl Field {
     /// The remedy for a text that is no field.
     pub fn parse(text: &str) -> Result<Self, String> {
         let parsed = Box::new(parse::field(text).map_err(|error| error.message)?);
+        if let Some(error) = &parsed.needs.misfit {
+            return Err(error.message.clone());
+        }
         if parsed.needs.has_age {
             return Err(
                 "`age()` is available only in `where`: write `time()`, the timestamp from which it counts".to_owned(),

@@ -60,14 +60,19 @@ impl Condition {
     /// # Errors
     /// The text is malformed or exceeds a limit. Unlike in RFC 9535, a regular expression must be a valid string literal.
     pub fn parse(text: &str) -> Result<Self, SyntaxError> {
-        Self::parse_of_query(text)?.for_records()
+        Self::parse_syntax(text)?.for_records()
     }
 
     /// As [`parse`](Self::parse), and also accepts parameters, `age()` and `time()`.
     ///
     /// # Errors
-    /// As `parse`.
+    /// As `parse`. Also, a literal should be a time or a duration, and is none. A stored view may have such a literal.
     pub fn parse_of_query(text: &str) -> Result<Self, SyntaxError> {
+        let condition = Self::parse_syntax(text)?;
+        condition.parsed.needs.misfit.clone().map_or(Ok(condition), Err)
+    }
+
+    fn parse_syntax(text: &str) -> Result<Self, SyntaxError> {
         Ok(Self {
             parsed: Arc::new(parse::condition(text)?),
             text: text.into(),

@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use banyan_api::duration;
 use serde_json::value::RawValue;
 
 use super::constant::Constant;
-use crate::Value;
+use crate::datum::{SPELLING_BYTES_MAX, number_in};
+use crate::{Value, date};
 
 /// Room for the serial numbers of a thousand devices.
 const TEXT_BYTES_MAX: usize = 16 * 1024;
@@ -21,12 +23,35 @@ pub(super) struct Use {
     pub expected: Expected,
 }
 
-/// The kind of value that a parameter must have.
+/// The kind of value that a constant must have.
 #[derive(Clone, Copy)]
 pub(super) enum Expected {
     Anything,
     String,
     Array,
+    Time,
+    Duration,
+}
+
+impl Expected {
+    /// How to write `value` instead, unless it fits.
+    pub fn remedy(self, value: &Value) -> Option<&'static str> {
+        let is_duration = |text| number_in(text).is_some() || duration::parse(text).is_ok();
+        match (self, value) {
+            (Self::String, Value::String(_)) | (Self::Array, Value::Array(_)) => None,
+            (Self::String, _) => Some("as a string, since `contains()` searches for it"),
+            (Self::Array, _) => Some("as an array, since it follows `in`"),
+            (Self::Time, Value::String(text)) if text.len() > SPELLING_BYTES_MAX || date::time_us(text).is_none() => {
+                Some(
+                    "as Unix time, or as a date with time and offset such as 2026-12-01T08:00Z; `age()` takes a duration such as 15m",
+                )
+            }
+            (Self::Duration, Value::String(text)) if text.len() > SPELLING_BYTES_MAX || !is_duration(text) => {
+                Some("as seconds, or as a duration such as 15m")
+            }
+            _ => None,
+        }
+    }
 }
 
 impl Parameters {
@@ -55,14 +80,9 @@ impl Parameters {
     pub(super) fn get(&self, Use { name, expected }: &Use) -> Result<Arc<Constant>, String> {
         let missing = || format!("add a value for `{name}`, which the query uses");
         let constant = self.0.get(name).ok_or_else(missing)?;
-        match (expected, &constant.value) {
-            (Expected::Anything, _) | (Expected::String, Value::String(_)) | (Expected::Array, Value::Array(_)) => {
-                Ok(Arc::clone(constant))
-            }
-            (Expected::String, _) => Err(format!(
-                "write `{name}` as a string, since `contains()` searches for it"
-            )),
-            (Expected::Array, _) => Err(format!("write `{name}` as an array, since it follows `in`")),
+        match expected.remedy(&constant.value) {
+            Some(remedy) => Err(format!("write `{name}` {remedy}")),
+            None => Ok(Arc::clone(constant)),
         }
     }
 }

@@ -21,6 +21,7 @@ use super::expression::{Expression, Test};
 use super::operand::{Call, Function, Operand};
 use super::parameters::{Expected, Use};
 use super::regexp::{Extent, Regexp};
+use super::scope::excerpt;
 use crate::input::{Input, Reading};
 use crate::lookup::Shape;
 use crate::path::{SingularPath, scan_selectors, skip_filter, skip_wildcard};
@@ -62,6 +63,8 @@ pub(super) struct Needs {
     pub has_age: bool,
     /// The error of this condition outside a query.
     pub outside_queries: Option<SyntaxError>,
+    /// The error of a literal that should be a time or a duration.
+    pub misfit: Option<SyntaxError>,
 }
 
 pub(super) fn condition(text: &str) -> Result<Parsed<Expression>, SyntaxError> {
@@ -75,7 +78,7 @@ pub(super) fn condition(text: &str) -> Result<Parsed<Expression>, SyntaxError> {
 pub(super) fn field(text: &str) -> Result<Parsed<Operand>, SyntaxError> {
     whole(
         text,
-        Parser::operand,
+        |parser| parser.operand().map(|operand| parser.shaped(operand, Shape::Own)),
         "a single path or function, with unusual names in quotes as in `$['a-b']`",
     )
 }
@@ -176,7 +179,8 @@ impl Parser<'_> {
         } else {
             let left = self.operand()?;
             match self.filter_or_list(&left, start)? {
-                Some(test @ Test::HasChild(_)) => (self.with_members(left), test),
+                Some(test @ Test::HasChild(_)) => (self.shaped(left, Shape::Members), test),
+                Some(Test::In(list)) if is_of_payload(&list) => (self.shaped(left, Shape::Own), Test::In(list)),
                 Some(test) => (left, test),
                 None => return self.comparison_or_path(left, start),
             }
@@ -214,10 +218,10 @@ impl Parser<'_> {
             path if is_of_payload(path) => self.path_comparisons.spend(start)?,
             _ => return Err(ahead.unexpected("an array such as `['a', 'b']`, a parameter, or a path")),
         }
-        Ok(Some(Test::In(self.with_members(list))))
+        Ok(Some(Test::In(self.shaped(list, Shape::Members))))
     }
 
-    fn comparison_or_path(&mut self, left: Operand, start: Scanner<'_>) -> Result<Expression, SyntaxError> {
+    fn comparison_or_path(&mut self, mut left: Operand, start: Scanner<'_>) -> Result<Expression, SyntaxError> {
         let is_next = |(token, _): &(&str, Operator)| self.scanner.accept_after_blanks(token);
         let Some((_, operator)) = OPERATORS.into_iter().find(is_next) else {
             self.scanner.skip_blanks();
@@ -230,9 +234,21 @@ impl Parser<'_> {
                 _ => Err(self.scanner.unexpected("`==`, `!=`, `<`, `<=`, `>` or `>=`")),
             };
         };
-        let right = self.operand()?;
+        self.scanner.skip_blanks();
+        let (right_start, mut right) = (self.scanner, self.operand()?);
         if is_of_payload(&left) && is_of_payload(&right) {
             self.path_comparisons.spend(start)?;
+            if !operator.is_order() {
+                left = self.shaped(left, Shape::Own);
+                right = self.shaped(right, Shape::Own);
+            }
+        }
+        for (operand, other, start) in [(&left, &right, start), (&right, &left, right_start)] {
+            if other.is_time() {
+                self.expect_constant(operand, Expected::Time, start);
+            } else if other.is_age() {
+                self.expect_constant(operand, Expected::Duration, start);
+            }
         }
         let comparison = Comparison::new(left, operator, right, self.scanner.since(start));
         Ok(Expression::Compare(Box::new(comparison)))
@@ -266,7 +282,10 @@ impl Parser<'_> {
             return Err(start
                 .error("`includes()` takes two paths: write `includes($.reported, $.desired)`, or `in` for an array"));
         }
-        Ok((self.with_members(whole), Test::Includes(self.with_members(part))))
+        Ok((
+            self.shaped(whole, Shape::Members),
+            Test::Includes(self.shaped(part, Shape::Members)),
+        ))
     }
 
     /// The first argument of a search, and the comma after it.
@@ -312,7 +331,7 @@ impl Parser<'_> {
                 Ok(match self.path()? {
                     SingularPath::Topic => Operand::Topic(None),
                     SingularPath::TopicLevel(index) => Operand::Topic(Some(index)),
-                    path => self.input(Reading::Value(Shape::Own), path),
+                    path => self.input(Reading::Value(Shape::Simple), path),
                 })
             }
         }
@@ -386,7 +405,11 @@ impl Parser<'_> {
                 (start, constant) if parser.is_in_filter && count == 1 && constant.is_constant() => {
                     Err(start.unexpected("`@`, or a path that begins with it"))
                 }
-                (_, operand) if name == "length" => Ok(parser.with_members(operand)),
+                (_, operand) if name == "length" => Ok(parser.shaped(operand, Shape::Members)),
+                (start, operand) if name == "date" => {
+                    parser.expect_constant(&operand, Expected::Time, start);
+                    Ok(operand)
+                }
                 (_, operand) => Ok(operand),
             }
         };
@@ -438,16 +461,33 @@ impl Parser<'_> {
         }
     }
 
-    /// `operand` for a test of its elements or fields.
-    fn with_members(&mut self, operand: Operand) -> Operand {
+    /// `operand` for a test that needs more than a simple value.
+    fn shaped(&mut self, operand: Operand, shape: Shape) -> Operand {
         match operand {
-            Operand::Relative(selectors, _) => Operand::Relative(selectors, Shape::Members),
+            Operand::Relative(selectors, _) => Operand::Relative(selectors, shape),
             Operand::Input(mut input, place) if is_of_payload(&operand) => {
-                input.reading = Reading::Value(Shape::Members);
+                input.reading = Reading::Value(shape);
                 self.needs.inputs.splice(place..=place, [input.clone()]);
                 Operand::Input(input, place)
             }
             other => other,
+        }
+    }
+
+    /// Demands that `operand`, which begins at `start`, is as `expected` if it is a constant.
+    fn expect_constant(&mut self, operand: &Operand, expected: Expected, start: Scanner<'_>) {
+        match operand {
+            Operand::Literal(literal) if let Some(remedy) = expected.remedy(&literal.value) => {
+                let error = start.error(format!(
+                    "{} cannot stand here: write it {remedy}",
+                    excerpt(&literal.value.to_string())
+                ));
+                self.needs.misfit.get_or_insert(error);
+            }
+            Operand::Parameter(place) if let Some(used) = self.needs.parameters.get_mut(*place) => {
+                used.expected = expected
+            }
+            _ => {}
         }
     }
 

@@ -140,7 +140,7 @@ impl Query {
             deciding: Reach::of(deciding),
             returned: Reach::of(returned),
             deciding_count,
-            inputs,
+            inputs: inputs.into_iter().map(Input::into_column).collect(),
             condition,
             selection,
             goal,
@@ -160,6 +160,11 @@ impl Query {
     /// Its [`inputs`](Self::inputs), followed by those that it selects; `None` if it returns no objects, or whole ones.
     pub fn inputs_with_selected(&self) -> Option<&[Input]> {
         (self.limit() > 0 && !self.selection.is_whole()).then_some(&self.inputs)
+    }
+
+    /// Whether it returns whole objects, and no functions of them.
+    pub fn returns_whole(&self) -> bool {
+        self.limit() > 0 && self.selection.is_whole() && self.selection.functions().is_empty()
     }
 
     /// What its [`inputs`](Self::inputs) read.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use banyan_api::object::ObjectPage;
 use banyan_document::columns::Table;
 use banyan_document::query::{Evaluation, Field, Goal, Order, Pass, Query, Selection, TooLarge};
-use banyan_document::{Condition, Fields, Object, Parameters, Part};
+use banyan_document::{Condition, Fields, Need, Object, Parameters, Part};
 
 /// 2027-01-15T08:00Z.
 const NOW_US: u64 = 1_800_000_000_000_000;
@@ -269,7 +269,6 @@ fn date_reads_a_time_of_the_payload() {
     let doubts = [
         "date($.local) < timestamp",
         "date($.day) < timestamp",
-        "timestamp > '20991201'",
         "age($.seen) > 60",
     ];
     assert_verdicts(topics, &doubts.map(|condition| (condition, false, true)));
@@ -282,6 +281,70 @@ fn date_reads_a_time_of_the_payload() {
     ];
     assert_eq!(roots(&answer("$", &[], ordered("date($.t)", 9), seen)), "cab");
     assert!(crate::is_met("date($) > '2027-01-01T00:00Z'", "1800000000"));
+}
+
+#[test]
+fn a_constant_that_is_no_time_or_duration_is_refused() {
+    for (condition, column, remedy) in [
+        ("timestamp > '20991201'", 13, "as Unix time"),
+        ("date($.seen) < '2027-13-01T00:00Z'", 16, "as Unix time"),
+        ("'2025-06-01' < time($)", 1, "with time and offset"),
+        ("time($) > '-10m'", 11, "`age()` takes a duration"),
+        ("$.seen < date('yesterday')", 15, "as Unix time"),
+        ("$.a && age($.a) > '15 minuts'", 19, "as seconds, or as a duration"),
+    ] {
+        let error = Condition::parse_of_query(condition).unwrap_err();
+        assert!(
+            error.column == column && error.message.contains(remedy),
+            "{condition}: {error:?}"
+        );
+    }
+    let bind = |parameters| {
+        let condition = Condition::parse_of_query("time($) > :since && age($) > :for").ok();
+        let parameters = Parameters::parse(parameters).unwrap();
+        Query::new(condition, Selection::default(), Goal::Count, &parameters).err()
+    };
+    assert_eq!(bind(r#"{"since":"2027-01-01T00:00Z","for":"15m"}"#), None);
+    assert!(
+        bind(r#"{"since":"today","for":1}"#)
+            .unwrap()
+            .starts_with("write `since` as Unix time")
+    );
+    assert!(
+        bind(r#"{"since":1,"for":"long"}"#)
+            .unwrap()
+            .starts_with("write `for` as seconds")
+    );
+    // A view of an earlier version must still open.
+    assert!(Condition::parse("timestamp > '2025-06-01'").is_ok());
+}
+
+#[test]
+fn a_simple_value_needs_no_payload_of_a_child() {
+    let need = |condition| {
+        let condition = Condition::parse_of_query(condition).ok();
+        let query = Query::new(condition, Selection::default(), Goal::Count, &Parameters::default()).unwrap();
+        ["a/person", "a/person/snapshot"].map(|topic| query.deciding().need(1, topic) == Need::Value)
+    };
+    for simple in [
+        "$.person > 0",
+        "$.person == 'x'",
+        "$.person >= $.limit",
+        "$.person in [1, 2]",
+        "contains($.person, 'x')",
+        "number($.person) > 0",
+        "text($.person) == '1'",
+    ] {
+        assert_eq!(need(simple), [true, false], "{simple}");
+    }
+    for whole in [
+        "$.person == $.other",
+        "$.person in $.list",
+        "length($.person) > 0",
+        "$.person[?@ == 1]",
+    ] {
+        assert_eq!(need(whole), [true, true], "{whole}");
+    }
 }
 
 #[test]

@@ -236,7 +236,7 @@ fn doubts_name_the_first_objects_with_their_causes() {
         (9, 5, "4")
     );
     assert_eq!(page.doubts[0].cause, "`20 > $.n` finds a string, but needs a number");
-    let page = evaluate(query("timestamp > '2025-06-01'", Goal::Count), &rows).unwrap();
+    let page = evaluate(query("timestamp > $.n", Goal::Count), &rows).unwrap();
     assert!(page.doubts[0].cause.contains("needs Unix time, or a date with time"));
 }
 

@@ -11,7 +11,7 @@ use banyan_document::columns::{Table, Written};
 use banyan_document::query::{
     ClientCopy, Evaluation, Field, Goal, Order, Pass, Query, Selection, Side, Step, TooLarge,
 };
-use banyan_document::{Condition, Fields, Object, Parameters, Part, Reach};
+use banyan_document::{Condition, Fields, Input, Object, Parameters, Part, Reach};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
@@ -240,7 +240,8 @@ fn an_alert_passes_only_the_rows_whose_state_stays() {
         let mut random = StdRng::seed_from_u64(seed);
         let parse = |text| Condition::parse_of_query(text).unwrap();
         let rule = Rule::new(parse(condition), (seed % 2 == 0).then(|| parse("$.s.n < 2")), &[]).unwrap();
-        let (mut table, mut store, mut now_us) = (Table::new(rule.inputs()), Store::default(), 1_800_000_000 * S);
+        let columns = Vec::from_iter(rule.inputs().iter().cloned().map(Input::into_column));
+        let (mut table, mut store, mut now_us) = (Table::new(&columns), Store::default(), 1_800_000_000 * S);
         let mut states = BTreeMap::<String, Option<AlertState>>::new();
         for step in 0..14 {
             now_us += S;
@@ -262,7 +263,7 @@ fn an_alert_passes_only_the_rows_whose_state_stays() {
             }
             let former = table.clone();
             store.change(&mut table, now_us, &mut random);
-            let (old, new) = (former.view(rule.inputs()).unwrap(), table.view(rule.inputs()).unwrap());
+            let (old, new) = (former.view(&columns).unwrap(), table.view(&columns).unwrap());
             for (before, after) in former
                 .changes(&table, &["+"])
                 .into_iter()

@@ -31,7 +31,7 @@ pub(super) struct Fleet {
     pub schedule: Schedule,
     /// The log time at which it was made, microseconds.
     pub made_us: u64,
-    /// The inputs of all judges, in their order.
+    /// The columns for the inputs of all judges, in their order.
     pub inputs: Vec<Input>,
     pub needs: Needs,
     /// The place in `judges` by the topic below the root.
@@ -76,10 +76,11 @@ pub(super) fn read(
 impl Fleet {
     /// All its objects are due at `now_us`.
     pub fn new(roots: Roots, judges: Vec<Judge>, now_us: u64) -> Self {
-        let inputs = Vec::from_iter(judges.iter().flat_map(|judge| judge.rule.inputs()).cloned());
+        let read = judges.iter().flat_map(|judge| judge.rule.inputs());
+        let inputs = Vec::from_iter(read.clone().cloned().map(Input::into_column));
         Self {
             by_topic: (judges.iter().map(|judge| judge.below.clone()).zip(0..)).collect(),
-            needs: Needs::only(&Reach::of(&inputs)),
+            needs: Needs::only(&Reach::of(read)),
             schedule: Schedule::new(judges.len(), now_us),
             follower: Follower::of_node(&roots, inputs.clone()),
             table: None,

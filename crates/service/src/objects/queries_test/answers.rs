@@ -134,7 +134,7 @@ async fn a_large_object_is_a_doubt_of_the_queries_that_need_its_large_topics() {
     );
     for (question, count) in [
         (query("", &[], ordered("$.level", false, 2)), 2),
-        (query("$.log != 1", &[], ordered("topic", false, 1)), 1),
+        (query("$.log != $.level", &[], ordered("topic", false, 1)), 1),
     ] {
         let page = node.ask(&Access::free(), "d/+", question).await.unwrap();
         assert_eq!(
