@@ -69,7 +69,7 @@ use self::index::Index;
 pub use self::lagging::CatchUpOrder;
 pub use self::message::{MARKER_TOPIC, Marker, Message, qos_of, send_retained};
 pub use self::outbox::{Closing, Delivery, Item, Outbox, Workload};
-pub use self::recent::Recent;
+pub use self::recent::{LostBranches, Recent, RecentEntries};
 pub use self::taps::{Tap, TapCounts, Taps};
 pub use self::traffic::{Traffic, TrafficCounts};
 pub use self::watches::{ChangeWatch, Watches};

@@ -88,7 +88,9 @@ pub fn is_event(change: &Change) -> bool {
     matches!(change.kind, ChangeKind::Event { .. })
 }
 
-fn bytes_of(change: &Change) -> usize {
+/// The approximate memory of `change`, bytes.
+#[must_use]
+pub fn bytes_of(change: &Change) -> usize {
     let held = match &change.kind {
         ChangeKind::Put { record, .. } => record.as_bytes().len(),
         ChangeKind::Delete(_) => 0,

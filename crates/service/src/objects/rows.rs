@@ -81,6 +81,11 @@ impl Needs {
         self.need(Kept::Needed, root_bytes, topic) != Need::Nothing
     }
 
+    /// Whether the payload of `topic` is parsed.
+    pub fn include_payload(&self, root_bytes: usize, topic: &TopicName) -> bool {
+        self.need(Kept::Needed, root_bytes, topic) == Need::Value
+    }
+
     fn reaches(&self, kept: Kept) -> impl Iterator<Item = &Reach> {
         self.0.iter().take(match kept {
             Kept::All | Kept::Needed => 2,

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use banyan_api::cluster::{Alarm, ClusterStatus};
 use banyan_api::problem::Problem;
+use banyan_core::feature::FeatureLevel;
 use banyan_core::limits::OUTAGE_MIN_US;
 use banyan_mqtt::packet::{ProtocolVersion, QoS};
 use banyan_mqtt::reason::ReasonCode;
@@ -213,21 +214,35 @@ fn writes_refused_while_majority_of_disks_full() {
 
 #[test]
 #[ignore = "slow"]
-fn alerts_store_the_end_of_a_long_refusal() {
-    let ([node], disks) = cluster::<1>(|_| {});
-    ctl(&node, "alert set silent rooms/+ --where age($.state)>900");
-    disks[0].set_free(GIB);
-    wait_for_alarm(&node, "writes-refused", 1);
-    let ends_us = node.service().log_time_us() + OUTAGE_MIN_US + 2_000_000;
+fn a_long_refusal_is_no_silence_of_the_devices_also_during_an_upgrade() {
+    let levels = [FeatureLevel::FLOOR, FeatureLevel::KNOWN];
+    let clusters = levels.map(|level| cluster::<1>(|settings| settings.feature_level_max = level));
+    for ([node], disks) in &clusters {
+        for line in [
+            "alert set silent rooms/+ --where age($.state)>50",
+            "alert set marked rooms/+ --where $.mark",
+            "put rooms/a/state 1",
+        ] {
+            assert_eq!(ctl(node, line).code, 0);
+        }
+        disks[0].set_free(GIB);
+        wait_for_alarm(node, "writes-refused", 1);
+    }
+    let log_time_us = || clusters[0].0[0].service().log_time_us();
+    let ends_us = log_time_us() + OUTAGE_MIN_US + 2_000_000;
     wait::until("a long refusal", 2 * Duration::from_micros(OUTAGE_MIN_US), || {
-        (node.service().log_time_us() > ends_us).then_some(())
+        (log_time_us() > ends_us).then_some(())
     });
-    disks[0].set_free(TOTAL);
-    wait::until("its end in the state", ALARM_TIMEOUT, || {
-        let state = node.service().reader().local();
-        let outage = *state.definitions().lapses.list.last()?;
-        (outage.to_us > ends_us && outage.from_us < ends_us - OUTAGE_MIN_US).then_some(())
-    });
+    for ([node], disks) in &clusters {
+        disks[0].set_free(TOTAL);
+        wait_for_no_alarm(node);
+        // Both alerts judge the object in the same turn.
+        assert_eq!(ctl(node, "put rooms/a/mark 1").code, 0);
+        wait::until("the other alert", ALARM_TIMEOUT, || {
+            (node.topic_status("rooms/a/alerts/marked") == 200).then_some(())
+        });
+        assert_eq!(node.topic_status("rooms/a/alerts/silent"), 404);
+    }
 }
 
 #[test]

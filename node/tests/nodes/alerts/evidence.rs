@@ -119,15 +119,17 @@ fn a_test_of_existence_lets_an_alert_end_with_the_expiry_of_its_value() {
 
 #[test]
 fn the_shortest_state_that_ends_the_condition_starts_the_duration_again() {
-    let cluster = start_with_table(&["offline cold/+ --where $.presence.online==false --for 6s"]);
+    let cluster = start_with_table(&["offline cold/+ --where $.presence.online==false --for 8s"]);
     let presence = |room: &str, online: bool| json!({ "topic": format!("cold/{room}/presence"), "json": { "online": online }, "retain": true });
     import(
         &cluster,
-        ["brief", "dead"]
-            .map(|room| presence(room, false))
-            .map(|line| json!({ "topic": line["topic"], "json": line["json"] })),
+        [
+            json!({ "topic": "cold/brief/presence", "json": { "online": false } }),
+            json!({ "topic": "cold/dead/presence", "json": { "online": false } }),
+            json!({ "topic": "cold/large/presence", "json": { "online": false, "log": "x".repeat(500_000) } }),
+        ],
     );
-    await_count(&cluster, "offline", "pending", 2);
+    await_count(&cluster, "offline", "pending", 3);
     let pending_by_us = now_us(&cluster);
     wait::until("a later second", TIMEOUT, || {
         (now_us(&cluster) > pending_by_us + 1_000_000).then_some(())
@@ -137,14 +139,17 @@ fn the_shortest_state_that_ends_the_condition_starts_the_duration_again() {
         presence("brief", true),
         presence("brief", false),
         presence("dead", false),
-        presence("dead", false)
+        presence("dead", false),
+        presence("large", true),
+        presence("large", false),
     ]);
     let request = ureq::post(cluster.url(0, "/v1/publish")).content_type("application/json");
     request.send(messages.to_string()).unwrap();
-    let raised = await_raised(&cluster, &["cold/brief/alerts/offline", "cold/dead/alerts/offline"]);
+    let topics = ["brief", "dead", "large"].map(|room| format!("cold/{room}/alerts/offline"));
+    let raised = await_raised(&cluster, &topics.each_ref().map(String::as_str));
     let is_restarted =
         |item: &Value| banyan_api::timestamp::parse_date(item["since"].as_str().unwrap()).unwrap() > pending_by_us;
-    assert_eq!([is_restarted(&raised[0]), is_restarted(&raised[1])], [true, false]);
+    assert_eq!(Vec::from_iter(raised.iter().map(is_restarted)), [true, false, true]);
 }
 
 #[test]
@@ -154,6 +159,10 @@ fn a_camera_with_many_pictures_gets_its_alerts() {
         |number| json!({ "topic": format!("cold/camera/parts/pictures/{number}"), "payload": "x".repeat(900_000) });
     import(&cluster, (0..20).map(picture));
     run(&cluster, "put cold/camera/parts/temperature 70");
+    run(&cluster, "put cold/camera/parts/pictures 20");
+    run(&cluster, "alert set full cold/+ --where $.parts.pictures>10");
+    await_raised(&cluster, &["cold/camera/alerts/full"]);
+    run(&cluster, "alert delete full");
     run(
         &cluster,
         "alert set hot cold/+ --where $.parts.temperature>60 --select $.parts.temperature",

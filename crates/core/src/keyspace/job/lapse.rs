@@ -73,7 +73,8 @@ impl Lapse {
 
 impl Lapses {
     /// One outage whose start is not known, as below feature level 8.
-    pub(crate) fn ending_at(end_us: u64) -> Self {
+    #[must_use]
+    pub fn ending_at(end_us: u64) -> Self {
         let outage = Lapse {
             kind: LapseKind::Outage,
             from_us: 0,

@@ -5,29 +5,36 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::sync::Arc;
 
-use banyan_consensus::changes::{ChangeBatch, is_event};
+use banyan_broker::RecentEntries;
+use banyan_consensus::changes::is_event;
 use banyan_core::command::AlertState;
 use banyan_core::keyspace::topic_key;
 use banyan_core::planted::{Bug, planted};
 use banyan_core::state::{Change, ChangeKind, StateSnapshot};
 use banyan_core::store::StoreError;
+use banyan_core::topic::TopicName;
+use banyan_document::Fit;
 use banyan_document::alert::{Loss, Moment, Verdict};
 use bytes::Bytes;
 
 use super::fleet::{Fleet, read};
 use super::judge::Turn;
-use crate::objects::{ObjectRows, SMALL_OBJECT_BYTES};
+use crate::objects::ObjectRows;
 use crate::read::lists::{Row, row_bytes};
 
-/// The writes of an object are not repeated if its conditions need more than this of it, bytes.
-const OBJECT_BYTES_MAX: usize = 16 * SMALL_OBJECT_BYTES;
+/// Each repeated write parses its object again. Beyond this much in one turn, the present state decides, so that one object delays no
+/// other. Bytes.
+const PARSED_BYTES_MAX: usize = 8 * 1024 * 1024;
+/// The most memory of the rows of one object, bytes. An age reads all topics beneath its path.
+const HELD_BYTES_MAX: usize = 8 * 1024 * 1024;
+/// The cost of a topic that the conditions do not read, as bytes.
+const UNREAD_ROW_BYTES: usize = 16;
 
 /// The state at the turn before, and all entries since.
 pub(super) struct Between {
     pub former: StateSnapshot,
-    pub batches: Vec<Arc<ChangeBatch>>,
+    pub entries: RecentEntries,
 }
 
 /// A change, with its root and the log time of its entry.
@@ -66,7 +73,7 @@ impl Fleet {
             return Ok(());
         };
         let mut steps = Vec::new();
-        for batch in &between.batches {
+        for batch in &between.entries.batches {
             let changes = batch.changes.iter();
             let changes = changes.filter(|change| !is_event(change) && self.roots.subtrees.matches(&change.topic));
             steps.extend(changes.map(|change| Step {
@@ -111,13 +118,14 @@ impl Fleet {
                 pending.extend((!object.state.is_raised).then_some((at, object.state)));
             }
         }
-        if pending.is_empty() {
+        if pending.is_empty() || self.has_lost_writes(between, root) {
             return Ok(false);
         }
         let Some(mut rows) = self.rows_before(between, root)? else {
             return Ok(false);
         };
         let (pending_count, mut loss) = (pending.len(), Loss::Unexplained);
+        let mut parsed_bytes = 0;
         for steps in steps.chunk_by(|one, other| one.change.revision == other.change.revision) {
             let Some(step) = steps
                 .first()
@@ -136,9 +144,20 @@ impl Fleet {
                     _ => loss = Loss::Deleted,
                 }
             }
+            if !steps.iter().any(|step| matters(&step)) {
+                continue;
+            }
+            if parsed_bytes > PARSED_BYTES_MAX {
+                break;
+            }
             let mut object = ObjectRows::after(&turn.snapshot.definitions().lapses);
-            rows.values()
-                .for_each(|row| object.push(row.clone(), root.len(), &self.needs));
+            for row in rows.values() {
+                parsed_bytes += match self.needs.include_payload(root.len(), &row.0) {
+                    true => row_bytes(row),
+                    false => UNREAD_ROW_BYTES,
+                };
+                object.push(row.clone(), root.len(), &self.needs);
+            }
             let parsed = object.with_object(root, |object| Some(object?.parse_alone(self.needs.deciding())));
             let moment = Moment {
                 now_us: step.at_us,
@@ -167,18 +186,27 @@ impl Fleet {
         Ok(pending.len() < pending_count)
     }
 
-    /// The rows of the object at `root` at the last turn, by their keys. `None` if they are too large.
+    /// Whether the conditions read a branch of the object at `root` that has written more than the node could keep.
+    fn has_lost_writes(&self, between: &Between, root: &str) -> bool {
+        let lost = &between.entries.lost;
+        let is_read = |branch| TopicName::parse(branch).is_ok_and(|topic| self.needs.include(root.len(), &topic));
+        lost.contain(root) || lost.beneath(root).any(is_read)
+    }
+
+    /// The rows of the object at `root` at the last turn, by their keys. `None` if it was too large to be judged.
     fn rows_before(&self, between: &Between, root: &str) -> Result<Option<BTreeMap<Bytes, Row>>, StoreError> {
         let (mut rows, mut bytes) = (BTreeMap::new(), 0);
-        read(&between.former, root, &self.needs, |row| {
+        let object = read(&between.former, root, &self.needs, |row| {
             let is_seen = self.sees(row, root);
-            let is_needed = self.needs.include(root.len(), &row.0);
-            bytes += if is_seen && is_needed { row_bytes(row) } else { 0 };
-            if is_seen && bytes <= OBJECT_BYTES_MAX {
-                rows.insert(topic_key(&row.0), row.clone());
+            if is_seen {
+                bytes += row_bytes(row);
+                if bytes <= HELD_BYTES_MAX {
+                    rows.insert(topic_key(&row.0), row.clone());
+                }
             }
             is_seen
         })?;
-        Ok((bytes <= OBJECT_BYTES_MAX).then_some(rows))
+        let is_read = object.with_object(root, |object| object.is_none_or(|object| object.fit() != Fit::Nothing));
+        Ok((is_read && bytes <= HELD_BYTES_MAX).then_some(rows))
     }
 }

@@ -6,7 +6,7 @@ use banyan_core::command::{AlertState, Transition};
 use banyan_core::feature::RECORDS_CAUSES;
 use banyan_core::keyspace::TopicRecord;
 use banyan_core::keyspace::job::alert::{AlertJob, alert_topic};
-use banyan_core::keyspace::job::lapse::LapseKind;
+use banyan_core::keyspace::job::lapse::{LapseKind, Lapses};
 use banyan_core::planted::{Bug, planted};
 use banyan_core::state::StateSnapshot;
 use banyan_core::store::StoreError;
@@ -28,6 +28,8 @@ pub(super) struct Turn {
     pub snapshot: StateSnapshot,
     /// The snapshot has all writes before this log time, microseconds.
     pub now_us: u64,
+    /// The times that are no part of an age.
+    pub lapses: Lapses,
     /// The transitions, by alert and root. An object can be judged twice in a turn, with the same result.
     pub transitions: BTreeMap<String, BTreeMap<String, Transition>>,
     /// The size of `transitions`.
@@ -80,7 +82,7 @@ impl Turn {
     pub fn moment(&self) -> Moment<'_> {
         Moment {
             now_us: self.now_us,
-            lapses: &self.snapshot.definitions().lapses.list,
+            lapses: &self.lapses.list,
         }
     }
 }

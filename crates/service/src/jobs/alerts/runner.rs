@@ -11,7 +11,10 @@ use std::time::Duration;
 use banyan_api::alert::AlertProgress;
 use banyan_api::job::JobState;
 use banyan_core::command::{JobChange, Transition, Transitions};
+use banyan_core::feature::RECORDS_LAPSES;
 use banyan_core::keyspace::job::alert::AlertJob;
+use banyan_core::keyspace::job::lapse::Lapses;
+use banyan_core::limits::OUTAGE_MIN_US;
 use banyan_core::state::{Definitions, Outcome, StateSnapshot};
 use banyan_origin::ProposeError;
 use banyan_runtime::blocking;
@@ -51,6 +54,10 @@ struct Runner<'a> {
     now_us: u64,
     /// The state at the last turn, while an alert has a duration.
     former: Option<StateSnapshot>,
+    /// Below [`RECORDS_LAPSES`], the log does not show a lack of disk space. These are the start of a refusal of writes that still
+    /// lasts, and the log time at which the last long one has ended.
+    refuses_since: Option<Instant>,
+    refused_until_us: u64,
     /// The error of the last turn.
     error: Option<String>,
     reported_at: Instant,
@@ -74,6 +81,8 @@ impl Alerts {
             monitor: Monitor::default(),
             now_us: 0,
             former: None,
+            refuses_since: None,
+            refused_until_us: 0,
             error: None,
             reported_at: Instant::now(),
         };
@@ -110,6 +119,7 @@ impl Alerts {
 impl Runner<'_> {
     async fn take_turn(&mut self) -> Next {
         self.advance_clock(self.layers.replica.log_time_us());
+        let is_refused = self.follow_refusal();
         let assigned = self.assigned(&self.layers.replica.definitions());
         let revision = self.layers.replica.applied().revision;
         if assigned.is_empty() {
@@ -135,13 +145,14 @@ impl Runner<'_> {
         let assigned = self.assigned(snapshot.definitions());
         let revision = snapshot.revision;
         // The end of a refusal is in the log a moment later, and only then do ages leave it out.
-        let may_judge = self.layers.alarms.refusal().is_none() && snapshot.definitions().lapses.refused_since_us == 0;
+        let may_judge = !is_refused && snapshot.definitions().lapses.refused_since_us == 0;
         let between = self.between(&snapshot).await;
         let tables = match may_judge {
             true => Some(self.monitor.tables_at(self.columns, &snapshot).await),
             false => None,
         };
         let mut turn = Turn {
+            lapses: lapses_at(&snapshot, &assigned),
             snapshot,
             now_us: self.now_us,
             transitions: BTreeMap::new(),
@@ -179,8 +190,8 @@ impl Runner<'_> {
     async fn between(&mut self, snapshot: &StateSnapshot) -> Option<Between> {
         let former = self.former.replace(snapshot.clone())?;
         let taken = self.layers.broker.recent().take(former.revision, snapshot.revision);
-        let batches = timeout(INTERVAL, taken).await.ok()??;
-        Some(Between { former, batches })
+        let entries = timeout(INTERVAL, taken).await.ok()??;
+        Some(Between { former, entries })
     }
 
     /// After a reset of the cluster's time, the schedules are void.
@@ -188,13 +199,34 @@ impl Runner<'_> {
         if now_us + CLOCK_SLACK_US < self.now_us {
             self.monitor = Monitor::default();
             self.now_us = now_us;
+            self.refused_until_us = self.refused_until_us.min(now_us);
         }
         self.now_us = self.now_us.max(now_us);
     }
 
+    /// Returns whether this node refuses writes.
+    fn follow_refusal(&mut self) -> bool {
+        if self.layers.alarms.refusal().is_some() {
+            self.refuses_since.get_or_insert_with(Instant::now);
+            return true;
+        }
+        if let Some(since) = self.refuses_since.take()
+            && since.elapsed() >= Duration::from_micros(OUTAGE_MIN_US)
+            && self.layers.replica.feature_level() < RECORDS_LAPSES
+        {
+            self.refused_until_us = self.now_us;
+        }
+        false
+    }
+
     fn assigned(&self, definitions: &Definitions) -> Assigned {
         let own = (definitions.alerts.iter()).filter(|(_, alert)| alert.node_id == self.layers.replica.node_id());
-        own.map(|(name, alert)| (name.clone(), alert.clone())).collect()
+        let mut assigned = Assigned::from_iter(own.map(|(name, alert)| (name.clone(), alert.clone())));
+        for AlertJob { input, .. } in assigned.values_mut() {
+            // The next transitions store it.
+            input.ages_from_us = input.ages_from_us.max(self.refused_until_us);
+        }
+        assigned
     }
 
     /// Returns whether no command has failed. The objects of the others are due again.
@@ -297,6 +329,16 @@ impl Runner<'_> {
             self.reported_at = Instant::now();
         }
     }
+}
+
+/// The lapses of the cluster. Below [`RECORDS_LAPSES`], only the alerts have the end of a refusal of writes.
+fn lapses_at(snapshot: &StateSnapshot, assigned: &Assigned) -> Lapses {
+    let lapses = &snapshot.definitions().lapses;
+    if snapshot.feature_level >= RECORDS_LAPSES {
+        return lapses.clone();
+    }
+    let ends_us = assigned.values().map(|alert| alert.input.ages_from_us);
+    Lapses::ending_at(ends_us.fold(lapses.end_us, u64::max))
 }
 
 fn commands_of(objects: impl Iterator<Item = Transition>) -> Vec<Vec<Transition>> {
