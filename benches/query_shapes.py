@@ -21,6 +21,8 @@ from vehicles import FLEET, SIZES, compact, get, query, root, wait_until_idle
 REPEATS = sized(5, 1)
 # The most objects in one answer.
 LIMIT = 10_000
+# So many objects of each shape fit into one answer.
+WHOLE_COUNT = 3_000
 
 
 class Question(NamedTuple):
@@ -58,6 +60,18 @@ def questions(shape: Shape) -> list[Question]:
             f"two values of {LIMIT}",
             shape.selection(LIMIT),
             f"SELECT topic, {{battery}}, {{model}} FROM devices LIMIT {LIMIT}",
+            items,
+        ),
+        Question(
+            "whole objects below a limit",
+            query(FLEET, where=f"$.{shape.battery} < 20", limit=LIMIT),
+            "SELECT topic, doc FROM devices WHERE {battery} < 20",
+            items,
+        ),
+        Question(
+            f"{WHOLE_COUNT} whole objects",
+            query(FLEET, limit=WHOLE_COUNT),
+            f"SELECT topic, doc FROM devices LIMIT {WHOLE_COUNT}",
             items,
         ),
     ]

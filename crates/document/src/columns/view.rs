@@ -129,6 +129,11 @@ impl Table {
         span.rows == other_span.rows && both.is_some_and(|(one, other)| Arc::ptr_eq(one, other))
     }
 
+    /// A revision at which the object at this position was as it is in the table, and since which it has not changed.
+    pub(crate) fn revision_at(&self, (chunk, row): Position) -> Option<u64> {
+        Some(self.revisions(chunk)?.get(row).as_number()? as u64)
+    }
+
     fn revisions(&self, chunk: usize) -> Option<&Arc<Cells>> {
         // It is the last of all inputs.
         let (input, column) = self.columns.last_key_value()?;

@@ -333,6 +333,11 @@ impl Evaluation {
         })
     }
 
+    /// The root and the JSON of each object that a client gets.
+    pub fn returned_json(&self) -> impl Iterator<Item = (&str, &str)> {
+        (self.returned_rows()).filter_map(|(_, row)| Some((row.topic.as_str(), row.selected.as_ref()?.0.as_str())))
+    }
+
     /// The rows that a client gets, by rank.
     pub(super) fn returned_rows(&self) -> impl Iterator<Item = (&Vec<u8>, &Arc<Row>)> {
         let rows = self.rows.held.iter().take(self.query.limit());

@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::firsts::Firsts;
+use super::select::Selected;
 use super::share::Place;
 use super::sieve::{Sieve, each_bit};
 use super::{Evaluation, Query, TooLarge};
@@ -26,7 +27,14 @@ pub struct Pass {
     /// The rows that are not in the result yet, by rank.
     candidates: Firsts<Vec<u8>, Position>,
     has_further: bool,
+    known: Option<Arc<dyn Known>>,
 }
+
+/// Returns the JSON of the whole object with the given root, if it has one from the given revision or a later one. The object has not
+/// changed since that revision.
+pub trait Known: Fn(&str, u64) -> Option<String> + Send + Sync {}
+
+impl<F: Fn(&str, u64) -> Option<String> + Send + Sync> Known for F {}
 
 /// Passes the object with the given root to its second argument.
 pub trait Read<E>: FnMut(&str, &mut dyn FnMut(Object<'_>)) -> Result<(), E> {}
@@ -44,7 +52,17 @@ impl Pass {
             left: (0, 0),
             candidates: Firsts::default(),
             has_further: false,
+            known: None,
         }
+    }
+
+    /// This pass, which does not read an object for its result if that is `known`.
+    #[must_use]
+    pub fn knowing(mut self, known: impl Known + 'static) -> Self {
+        if self.evaluation.query.returns_whole() {
+            self.known = Some(Arc::new(known));
+        }
+        self
     }
 
     /// Works until it has ended, or `is_due`. Returns whether it has ended.
@@ -56,9 +74,18 @@ impl Pass {
         #[expect(clippy::expect_used, reason = "see `new`; no result is better than a wrong one")]
         let deciding = table.view(query.inputs()).expect("the table has all inputs");
         let selected = query.inputs_with_selected().and_then(|inputs| table.view(inputs));
+        let known = self.known.clone();
+        let values_at = |position| match (&selected, &known) {
+            (Some(view), _) => query.select_row(view.row(position)),
+            (None, Some(known)) => Some((
+                known(deciding.row(position).root(), table.revision_at(position)?)?,
+                None,
+            )),
+            (None, None) => None,
+        };
         let mut sieve = Sieve::of(&query);
         while let Some(span) = self.spans.pop_front() {
-            let unread = self.visit(&query, (&deciding, selected.as_ref()), &mut sieve, span);
+            let unread = self.visit(&query, (&deciding, values_at), &mut sieve, span);
             sieve.end_chunk(&mut self.evaluation);
             if let Some(root) = unread {
                 let now_us = self.evaluation.now_us();
@@ -76,7 +103,7 @@ impl Pass {
                 break;
             }
             let root = deciding.row(position).root();
-            if let Some(values) = selected.as_ref().and_then(|view| query.select_row(view.row(position))) {
+            if let Some(values) = values_at(position) {
                 self.evaluation.insert_row(rank, root.to_owned(), Some(values));
                 continue;
             }
@@ -100,7 +127,7 @@ impl Pass {
     fn visit<'a>(
         &mut self,
         query: &'a Query,
-        (deciding, selected): (&View<'a>, Option<&View<'a>>),
+        (deciding, values_at): (&View<'a>, impl Fn(Position) -> Option<Selected>),
         sieve: &mut Sieve<'a>,
         mut span: Span,
     ) -> Option<&'a str> {
@@ -143,7 +170,7 @@ impl Pass {
                     }
                     continue;
                 }
-                if let Some(values) = selected.and_then(|view| query.select_row(view.row(position))) {
+                if let Some(values) = values_at(position) {
                     evaluation.insert(&share, || source.topic(), &key);
                     evaluation.insert_row(key.clone(), source.topic().to_owned(), Some(values));
                     continue;

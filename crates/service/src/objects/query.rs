@@ -1,6 +1,7 @@
 //! Answers a query of objects: from its list if that is short, and otherwise from [columns](super::columns) if it can get them.
 //!
-//! A query needs no index. After a pass over columns, it reads only the objects that it returns. Either way it holds only its result.
+//! A query needs no index. After a pass over columns, it reads only the objects that it returns, and of those only the
+//! ones that have changed since a query has returned them. Either way it holds only its result.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +17,7 @@ use banyan_document::{INPUTS_MAX, Input, Object};
 use banyan_runtime::blocking;
 use tokio::time::{Instant, timeout};
 
-use super::columns::{Demand, Scope, Wanted};
+use super::columns::{Demand, Scope, Wanted, page_key};
 use super::scan::Folder;
 use super::{Needs, ObjectRows, Objects, QueryError, Roots, TIME_MAX};
 use crate::read::lists::{List, ListError, row_bytes};
@@ -97,6 +98,7 @@ impl Objects {
             // For the next page, and for the same question again.
             self.columns.want(&demand);
         }
+        self.keep_returned(list, roots, &evaluation);
         let next = continues_after.as_ref().map(|last| list.cursor(last, roots.levels));
         if let Some(last) = continues_after {
             list.confirm_branch(last, roots.levels);
@@ -106,6 +108,27 @@ impl Objects {
             next,
             ..evaluation.finish()?
         })
+    }
+
+    /// Keeps the whole objects of `result`, if a table can serve the same question.
+    fn keep_returned(&self, list: &List, roots: &Roots, result: &Evaluation) {
+        let query = result.query();
+        let Some(demand) = demand_of(list, roots, query.returns_whole().then(|| query.inputs())) else {
+            return;
+        };
+        let has_table = self.columns.has(&demand);
+        if result.row_count() <= READ_OBJECTS_MAX && (!has_table || result.takes_all()) {
+            return;
+        }
+        let page = result.takes_all().then(|| page_of(list, roots));
+        let mut returned = self.columns.returned.lock();
+        let is_repeated = page.as_ref().is_some_and(|page| returned.has_page(page));
+        returned.insert(result.returned_json(), list.revision(), page.as_deref());
+        drop(returned);
+        // A page that is read once is faster without a table.
+        if is_repeated && !has_table {
+            self.columns.want(&demand);
+        }
     }
 
     /// Adds the objects of `list` to an evaluation like `empty`.
@@ -181,7 +204,15 @@ impl Objects {
             .filter(|_| query.limit() > READ_OBJECTS_MAX);
         // No query waits for the selected columns alone.
         let is_at_hand = |all: &Demand| self.columns.has(all) || !empty.is_paged() && !self.columns.has(&deciding);
-        (demand_of(list, roots, selected).filter(is_at_hand)).or_else(|| (!empty.takes_all()).then_some(deciding))
+        if let Some(all) = demand_of(list, roots, selected).filter(is_at_hand) {
+            return Some(all);
+        }
+        let is_repeated = || {
+            query.returns_whole()
+                && self.columns.has(&deciding)
+                && self.columns.returned.lock().has_page(&page_of(list, roots))
+        };
+        (!empty.takes_all() || is_repeated()).then_some(deciding)
     }
 
     fn long_permit(&self, list: &List, tries: &mut Tries) -> Result<PoolPermit, Busy> {
@@ -225,9 +256,11 @@ impl Objects {
         tries: &mut Tries,
     ) -> Result<Evaluated, QueryError> {
         let after = list.last_confirmed().map(|last| scope.roots.root_of(last));
+        let (columns, revision) = (Arc::clone(&self.columns), snapshot.revision);
+        let known = move |root: &str, unchanged_since| columns.returned.lock().get(root, unchanged_since..=revision);
         let mut reading = Reading {
             needs: Needs::of(evaluation.query()),
-            pass: Pass::new(evaluation, table, &scope.root_filters(), after),
+            pass: Pass::new(evaluation, table, &scope.root_filters(), after).knowing(known),
             snapshot,
         };
         let pages = &self.budgets.pages;
@@ -256,6 +289,11 @@ impl Objects {
         let continues_after = last.and_then(|root| TopicName::parse(if root.is_empty() { "/" } else { root }).ok());
         Ok((evaluation, continues_after))
     }
+}
+
+/// The name of the page of `list` that comes next.
+fn page_of(list: &List, roots: &Roots) -> String {
+    page_key(roots.filter(), list.last_confirmed().map(|last| roots.root_of(last)))
 }
 
 /// The columns of `inputs` for the objects of `list`.

@@ -14,12 +14,14 @@
 //! | `fill`, `range` | the pass over the store, and one of its ranges, which processors read side by side |
 //! | `advance` | brings a table to another revision |
 //! | `follower` | the tables of a reader that passes from one to the next |
+//! | `returned` | the whole objects of earlier results |
 //! | this one | what queries call |
 
 mod advance;
 mod fill;
 mod follower;
 mod range;
+mod returned;
 mod scope;
 mod sets;
 
@@ -38,6 +40,8 @@ use tokio::sync::Notify;
 
 use self::advance::{Effort, advance};
 pub(crate) use self::follower::Follower;
+use self::returned::Returned;
+pub(super) use self::returned::page_key;
 pub(super) use self::scope::Scope;
 use self::sets::{SetId, Sets, Version};
 use super::{QueryError, ScanCounts};
@@ -46,6 +50,8 @@ use crate::read::lists::ListError;
 
 /// With fewer objects, reading them is about as fast as advancing a table.
 const ROWS_MIN: usize = 256;
+/// Returned objects take at most one part in so many of the room, and only what the columns leave.
+const RETURNED_SHARE: usize = 4;
 
 /// The columns of one node.
 pub(crate) struct Columns {
@@ -53,6 +59,7 @@ pub(crate) struct Columns {
     budgets: Arc<Budgets>,
     counts: Arc<ScanCounts>,
     sets: Mutex<Sets>,
+    pub(super) returned: Mutex<Returned>,
     /// Notified when columns have been filled or dropped.
     changed: Notify,
     /// Whether queries of few objects use columns too. For tests.
@@ -81,14 +88,16 @@ impl Columns {
             budgets: Arc::clone(layers.broker.budgets()),
             counts: Arc::clone(counts),
             sets: Mutex::default(),
+            returned: Mutex::default(),
             changed: Notify::new(),
             is_eager: AtomicBool::new(false),
         }
     }
 
-    /// The memory of all columns, in bytes.
+    /// The memory of all columns and returned objects, in bytes.
     pub fn bytes(&self) -> usize {
-        self.sets.lock().bytes()
+        let returned_bytes = self.returned.lock().bytes();
+        self.sets.lock().bytes() + returned_bytes
     }
 
     /// The number of columns, without those of the roots.
@@ -99,6 +108,8 @@ impl Columns {
     /// Drops the columns that have not been used for long, and keeps the others within `bytes_max` from now on.
     pub fn trim(&self, bytes_max: usize) {
         self.change(|sets| sets.trim(bytes_max));
+        let free_bytes = bytes_max.saturating_sub(self.sets.lock().bytes());
+        self.returned.lock().trim(free_bytes.min(bytes_max / RETURNED_SHARE));
     }
 
     /// Whether a query should ask for columns before it has seen that it is long.

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use super::{Demand, Scope};
 
 /// A party keeps a column for so long after its last query.
-const IDLE_MAX: Duration = Duration::from_secs(15 * 60);
+pub(super) const IDLE_MAX: Duration = Duration::from_secs(15 * 60);
 /// A party that has lost a column before it was filled reads the store for so long. Otherwise each query would begin a pass in vain.
 const CROWDED_TIME: Duration = Duration::from_secs(60);
 /// Each column counts as this fraction of the limit beyond its size, which bounds their number.

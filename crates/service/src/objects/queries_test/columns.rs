@@ -378,3 +378,39 @@ async fn a_repeated_question_takes_many_selected_values_from_columns() {
         assert_eq!((json!(ask().await.unwrap().items), node.row_count()), (first, rows));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_repeated_question_reads_only_the_whole_objects_that_have_changed() {
+    let (node, all) = (Node::with_fleet(3_000).await, Access::free());
+    node.service.objects().columns.trim(1 << 30);
+    let narrow = node.add_reader("narrow", &["allow read d/+/+/state"]).await;
+    let goals = [
+        ("", (|| Goal::Page { limit: 900 }) as fn() -> Goal),
+        ("$.state.n < 90", || Goal::Page { limit: 900 }),
+        ("$.state.n < 90", || ordered("$.state.n", false, 50)),
+    ];
+    for (round, (condition, goal)) in goals.into_iter().enumerate() {
+        let ask = async |access| {
+            let rows = node.row_count();
+            let page = node.ask(access, "d/+/+", query(condition, &[], goal())).await.unwrap();
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            (json!(page.items), node.row_count() - rows)
+        };
+        let (first, _) = ask(&all).await;
+        ask(&all).await;
+        assert_eq!(ask(&all).await, (first.clone(), 0), "{condition}");
+        let root = first[0]["topic"].as_str().unwrap();
+        node.put(&format!("{root}/secret"), round).await;
+        let (changed, rows) = ask(&all).await;
+        assert!(
+            changed[0]["json"]["secret"] == round && rows < 10,
+            "{rows} rows: {}",
+            changed[0]
+        );
+        assert_eq!(ask(&narrow).await.0[0]["json"].get("secret"), None);
+        assert_eq!(ask(&all).await, (changed, 0), "{condition}");
+    }
+    tokio::time::sleep(Duration::from_secs(16 * 60)).await;
+    node.service.objects().columns.trim(1 << 30);
+    assert_eq!(node.service.objects().columns.bytes(), 0, "nobody has asked for long");
+}
