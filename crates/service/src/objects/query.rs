@@ -12,8 +12,8 @@ use banyan_core::party::PartyMember;
 use banyan_core::state::StateSnapshot;
 use banyan_core::topic::TopicName;
 use banyan_document::columns::Table;
-use banyan_document::query::{Evaluation, Pass};
-use banyan_document::{INPUTS_MAX, Input, Object};
+use banyan_document::query::{Evaluation, Pass, Query};
+use banyan_document::{Condition, INPUTS_MAX, Input, Object};
 use banyan_runtime::blocking;
 use tokio::time::{Instant, timeout};
 
@@ -120,7 +120,7 @@ impl Objects {
         if result.row_count() <= READ_OBJECTS_MAX && (!has_table || result.takes_all()) {
             return;
         }
-        let page = result.takes_all().then(|| page_of(list, roots));
+        let page = result.is_paged().then(|| page_of(list, roots, query));
         let mut returned = self.columns.returned.lock();
         let is_repeated = page.as_ref().is_some_and(|page| returned.has_page(page));
         returned.insert(result.returned_json(), list.revision(), page.as_deref());
@@ -210,7 +210,7 @@ impl Objects {
         let is_repeated = || {
             query.returns_whole()
                 && self.columns.has(&deciding)
-                && self.columns.returned.lock().has_page(&page_of(list, roots))
+                && self.columns.returned.lock().has_page(&page_of(list, roots, query))
         };
         (!empty.takes_all() || is_repeated()).then_some(deciding)
     }
@@ -292,8 +292,9 @@ impl Objects {
 }
 
 /// The name of the page of `list` that comes next.
-fn page_of(list: &List, roots: &Roots) -> String {
-    page_key(roots.filter(), list.last_confirmed().map(|last| roots.root_of(last)))
+fn page_of(list: &List, roots: &Roots, query: &Query) -> String {
+    let after = list.last_confirmed().map_or("#", |last| roots.root_of(last));
+    page_key([roots.filter(), after, query.condition().map_or("", Condition::as_str)])
 }
 
 /// The columns of `inputs` for the objects of `list`.

@@ -23,7 +23,7 @@ pub(in crate::objects) struct Returned {
     used_at: Instant,
 }
 
-/// An object, by its root. Under the [name of a page](page_key), the text is the last root of that page.
+/// An object, by its root. Under the [key of a page](page_key), the text is the last root of that page.
 struct Entry {
     revision: u64,
     text: Box<str>,
@@ -38,9 +38,9 @@ impl Weighter<Box<str>, Entry> for Size {
     }
 }
 
-/// The name of the page of `filter` that follows the root `after`. No root has U+0000.
-pub(in crate::objects) fn page_key(filter: &str, after: Option<&str>) -> String {
-    format!("\0{filter}\0{}", after.unwrap_or("#"))
+/// The key of the page that these `texts` select. No root has U+0000.
+pub(in crate::objects) fn page_key(texts: [&str; 3]) -> String {
+    texts.join("\0")
 }
 
 impl Default for Returned {
@@ -59,7 +59,7 @@ impl Returned {
         revisions.contains(&entry.revision).then(|| entry.text.to_string())
     }
 
-    /// Keeps the `objects` of a result at `revision`, each as its root and its JSON. `page` names the result if it has no condition.
+    /// Keeps the `objects` of a result at `revision`, each as its root and its JSON. `page` is the key of a page by topic.
     pub fn insert<'a>(&mut self, objects: impl Iterator<Item = (&'a str, &'a str)>, revision: u64, page: Option<&str>) {
         self.used_at = Instant::now();
         let mut last_root = None;
