@@ -137,7 +137,7 @@ fn banyanctl_contains_no_server() {
 #[test]
 fn deterministic_crates_have_no_runtime() {
     let crates = crates();
-    for name in ["banyan-core", "banyan-index", "banyan-mqtt"] {
+    for name in ["banyan-core", "banyan-index", "banyan-mqtt", "banyan-steps"] {
         let runtime = BTreeSet::from(["rand", "tokio", "tracing"]);
         assert_eq!(&used_by(name, &crates) & &runtime, BTreeSet::new(), "{name}");
     }
