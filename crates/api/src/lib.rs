@@ -41,10 +41,12 @@
 //! | [`problem`] | errors, RFC 9457 |
 //! | [`schema`] | JSON schemas of texts with a syntax |
 //! | [`timestamp`], [`duration`] | points and lengths of time as text |
+//! | [`cell`] | the meaning of a cell of CSV |
 //! | [`url`] | the URLs of remote databases |
 
 pub mod alert;
 pub mod backlog;
+pub mod cell;
 pub mod changes;
 pub mod check;
 pub mod children;
@@ -86,6 +88,9 @@ pub mod write;
 
 /// The media type of one JSON value per line.
 pub const NDJSON: &str = "application/x-ndjson";
+
+/// The media type of a table.
+pub const CSV: &str = "text/csv";
 
 /// The media type of server-sent events.
 pub const EVENT_STREAM: &str = "text/event-stream";

@@ -119,7 +119,7 @@ fn members(payload: &[u8]) -> Option<Vec<(String, &RawValue)>> {
 fn type_of(json: &str) -> Option<Type> {
     match json.starts_with('"') {
         true => serde_json::from_str::<String>(json).ok().map(|_| Type::Text),
-        false => Some(Shape::of(json).kind()).filter(|kind| *kind != Type::Text),
+        false => Some(Type::of(Shape::of(json))).filter(|kind| *kind != Type::Text),
     }
 }
 

@@ -41,7 +41,7 @@ impl Column {
     /// The type of `cell` in this column.
     pub(super) fn type_of(&self, cell: &str) -> Type {
         match self.kind.unwrap_or(Type::Text) {
-            Type::Mixed => Shape::of(cell).kind(),
+            Type::Mixed => Type::of(Shape::of(cell)),
             kind => kind,
         }
     }

@@ -25,8 +25,8 @@ pub(crate) struct TableOptions {
     /// The type of a column, or with * of all others: text, number, boolean, json, mixed or skip; can be repeated
     #[arg(long = "type", value_name = "COLUMN=TYPE", value_parser = parse_type)]
     pub(super) types: Vec<(String, Type)>,
-    /// The decimal separator, if the numbers do not show it
-    #[arg(long, value_enum)]
+    /// The decimal separator, if the numbers do not show it: point or comma
+    #[arg(long, value_parser = parse_decimal)]
     pub(super) decimal: Option<Decimal>,
     /// The encoding of a table that is neither UTF-8 nor UTF-16, such as windows-1252
     #[arg(long, value_parser = parse_encoding)]
@@ -46,6 +46,14 @@ impl TableOptions {
             return Err(CliError::Usage(text.to_owned()));
         }
         Ok((self.template(), self.value.clone()))
+    }
+}
+
+fn parse_decimal(text: &str) -> Result<Decimal, &'static str> {
+    match text {
+        "point" | "." => Ok(Decimal::Point),
+        "comma" | "," => Ok(Decimal::Comma),
+        _ => Err("write point or comma"),
     }
 }
 

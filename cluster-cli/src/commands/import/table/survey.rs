@@ -61,7 +61,7 @@ impl Survey {
         let has_codes = self.group(Shape::Code).is_some();
         let type_of = |group: &Group| match group.shape {
             Shape::Integer if has_codes => Type::Text,
-            shape => shape.kind(),
+            shape => Type::of(shape),
         };
         let count = |kind| {
             self.0

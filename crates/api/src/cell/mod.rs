@@ -1,52 +1,18 @@
 //! The meaning of a cell of a table, on which imports, exports and reports agree.
 
-pub(crate) mod number;
+pub mod number;
 
 use std::borrow::Cow;
 use std::io::Write;
 
-use clap::ValueEnum;
 use serde::de::IgnoredAny;
 
 use self::number::{Decimal, Number};
-use crate::error::CliError;
-
-/// The column with the topic, in a table without a template.
-pub(crate) const TOPIC: &str = "topic";
-/// Its column for a whole payload.
-pub(crate) const PAYLOAD: &str = "payload";
-/// Its column for a binary payload.
-pub(crate) const PAYLOAD_BASE64: &str = "payload_base64";
-
-/// The type of a column.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Type {
-    Text,
-    Number,
-    Boolean,
-    Json,
-    /// Each cell has the type that it resembles.
-    Mixed,
-    /// The column is not imported.
-    Skip,
-}
-
-impl Type {
-    /// Splits `NAME:TYPE` or `NAME=TYPE`.
-    pub(crate) fn split(text: &str, separator: char) -> Option<(&str, Self)> {
-        let (name, kind) = text.rsplit_once(separator)?;
-        Some((name.trim(), Self::from_str(kind, false).ok()?))
-    }
-
-    /// Its name in `--type`.
-    pub(crate) fn name(self) -> String {
-        format!("{self:?}").to_lowercase()
-    }
-}
 
 /// The kind of value that a cell resembles.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Shape {
+pub enum Shape {
+    /// None of the others.
     Text,
     /// Digits that would change as a number: see [`Number::is_code`].
     Code,
@@ -56,24 +22,15 @@ pub(crate) enum Shape {
     Fraction(Decimal),
     /// A number only once the decimal separator is known, such as `1.234` or `100,200,300`.
     Ambiguous,
+    /// `true` or `false`, in any case.
     Boolean,
     /// An object or an array.
     Json,
 }
 
 impl Shape {
-    /// The type of a column with only such cells.
-    pub(crate) fn kind(self) -> Type {
-        match self {
-            Self::Text | Self::Code => Type::Text,
-            Self::Integer | Self::Fraction(_) | Self::Ambiguous => Type::Number,
-            Self::Boolean => Type::Boolean,
-            Self::Json => Type::Json,
-        }
-    }
-
     /// The shape of `cell`, without the white space around it.
-    pub(crate) fn of(cell: &str) -> Self {
+    pub fn of(cell: &str) -> Self {
         let cell = cell.trim();
         if cell.eq_ignore_ascii_case("true") || cell.eq_ignore_ascii_case("false") {
             return Self::Boolean;
@@ -94,12 +51,12 @@ impl Shape {
 }
 
 /// Whether `text` is one JSON value.
-pub(crate) fn is_json(text: &str) -> bool {
+pub fn is_json(text: &str) -> bool {
     serde_json::from_str::<IgnoredAny>(text).is_ok()
 }
 
 /// Puts an apostrophe before text that a spreadsheet or an import would read as a formula, as another type, or as an empty cell.
-pub(crate) fn mark(text: &str) -> Cow<'_, str> {
+pub fn mark(text: &str) -> Cow<'_, str> {
     match needs_mark(text) {
         true => format!("'{text}").into(),
         false => text.into(),
@@ -107,17 +64,17 @@ pub(crate) fn mark(text: &str) -> Cow<'_, str> {
 }
 
 /// The text of a cell that [`mark`] has changed.
-pub(crate) fn marked_text(cell: &str) -> Option<&str> {
+pub fn marked_text(cell: &str) -> Option<&str> {
     cell.strip_prefix('\'').filter(|text| needs_mark(text))
 }
 
 /// The inverse of [`mark`].
-pub(crate) fn unmark(cell: &str) -> &str {
+pub fn unmark(cell: &str) -> &str {
     marked_text(cell).unwrap_or(cell)
 }
 
 /// The cell for text whose type need not be inferred. JSON is never a formula, but a spreadsheet would round a long number.
-pub(crate) fn verbatim(text: &str) -> Cow<'_, str> {
+pub fn verbatim(text: &str) -> Cow<'_, str> {
     if is_json(text) && Shape::of(text) != Shape::Code {
         text.into()
     } else {
@@ -125,15 +82,17 @@ pub(crate) fn verbatim(text: &str) -> Cow<'_, str> {
     }
 }
 
-pub(crate) fn not_written(error: csv::Error) -> CliError {
-    match error.into_kind() {
-        csv::ErrorKind::Io(error) => error.into(),
-        other => unreachable!("all rows have the width of the header: {other:?}"),
-    }
+/// A computed `number` with the 15 digits that a spreadsheet keeps, which hides the rounding errors of a sum.
+pub fn rounded(number: f64) -> f64 {
+    format!("{number:.14e}")
+        .parse()
+        .ok()
+        .filter(|rounded: &f64| rounded.is_finite())
+        .unwrap_or(number)
 }
 
 /// Quotes keep the spaces around a text, and its semicolons in a program that splits at those too.
-pub(crate) fn csv_writer<W: Write>(delimiter: u8, target: W) -> csv::Writer<W> {
+pub fn csv_writer<W: Write>(delimiter: u8, target: W) -> csv::Writer<W> {
     let mut builder = csv::WriterBuilder::new();
     builder
         .delimiter(delimiter)

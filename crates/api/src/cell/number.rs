@@ -1,22 +1,20 @@
 //! Numbers as spreadsheets write them. They become JSON digit by digit, so nothing is rounded.
 
-use clap::ValueEnum;
-
 /// Digits that spreadsheets and JavaScript keep.
 const DIGITS_MAX: usize = 15;
 
 /// A decimal separator. The other character separates thousands.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Decimal {
-    #[value(alias = ".")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Decimal {
+    /// `1.5`
     Point,
-    #[value(alias = ",")]
+    /// `1,5`
     Comma,
 }
 
 /// The parts of a number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Number<'a> {
+pub struct Number<'a> {
     sign: &'a str,
     /// With the separators of thousands.
     whole: &'a str,
@@ -26,7 +24,7 @@ pub(crate) struct Number<'a> {
 
 impl<'a> Number<'a> {
     /// `None` if `text` is not a number with this separator.
-    pub(crate) fn parse(text: &'a str, decimal: Decimal) -> Option<Self> {
+    pub fn parse(text: &'a str, decimal: Decimal) -> Option<Self> {
         if is_digits(text) {
             return Some(Self {
                 sign: "",
@@ -63,19 +61,19 @@ impl<'a> Number<'a> {
     }
 
     /// Whether it contains the decimal separator.
-    pub(crate) fn has_fraction(self) -> bool {
+    pub fn has_fraction(self) -> bool {
         self.fraction.is_some()
     }
 
     /// Whether it has a leading zero, or is an integer with a plus sign or with more digits than readers of JSON keep.
-    pub(crate) fn is_code(self) -> bool {
+    pub fn is_code(self) -> bool {
         let is_integer = self.fraction.is_none() && self.exponent.is_none() && is_digits(self.whole);
         self.whole.len() > 1 && self.whole.starts_with('0')
             || is_integer && (self.sign == "+" || self.whole.len() > DIGITS_MAX)
     }
 
     /// Appends it as JSON.
-    pub(crate) fn write(self, json: &mut Vec<u8>) {
+    pub fn write(self, json: &mut Vec<u8>) {
         if !matches!(self.sign, "" | "+") {
             json.push(b'-');
         }
@@ -110,7 +108,7 @@ fn is_grouped(text: &str, separators: &[char]) -> bool {
 }
 
 /// Whether `cell` is like `3.56938E+14`: spreadsheets save numbers of twelve digits or more in this form, without their last digits.
-pub(crate) fn is_rounded(cell: &str) -> bool {
+pub fn is_rounded(cell: &str) -> bool {
     let has_lost_digits = |number: Number<'_>| {
         let exponent = number.exponent.and_then(|text| text.parse::<usize>().ok());
         exponent.is_some_and(|exponent| exponent >= 11 && number.fraction.map_or(0, str::len) < exponent)
