@@ -3,8 +3,9 @@
 use std::borrow::Cow;
 use std::sync::{LockResult, Mutex, MutexGuard, OnceLock};
 
-use crate::Value;
+use crate::pruning::Spellings;
 use crate::scanner::BLANKS;
+use crate::{Reach, Value};
 
 const LARGE_PAYLOAD_BYTES: usize = 16 * 1024;
 
@@ -94,10 +95,13 @@ impl<'a> Document<'a> {
     /// # Errors
     /// The payload is binary, or it is not JSON although it begins, after any whitespace, with `{` or `[`.
     pub fn parse(fields: Fields<'a>, payload: &'a [u8]) -> Result<Self, Unreadable> {
-        match str::from_utf8(payload) {
-            Ok(text) if !fields.content_type.is_some_and(is_binary) => Self::parse_text(fields, text),
-            _ => Err(Unreadable::Binary),
-        }
+        Self::parse_text(fields, text_of(fields, payload)?)
+    }
+
+    /// As [`parse`](Self::parse), but its payload has only the parts that `reach` reads.
+    pub(crate) fn parse_within(fields: Fields<'a>, payload: &'a [u8], reach: &Reach) -> Result<Self, Unreadable> {
+        let parse = |text: &str| reach.paths.parse(text, &Spellings::default());
+        Self::parse_with(fields, text_of(fields, payload)?, parse)
     }
 
     /// As [`parse`](Self::parse), whatever the content type.
@@ -105,8 +109,16 @@ impl<'a> Document<'a> {
     /// # Errors
     /// The text is invalid JSON.
     pub fn parse_text(fields: Fields<'a>, text: &'a str) -> Result<Self, Unreadable> {
+        Self::parse_with(fields, text, Value::parse)
+    }
+
+    fn parse_with(
+        fields: Fields<'a>,
+        text: &'a str,
+        parse: impl FnOnce(&str) -> Result<Value, serde_json::Error>,
+    ) -> Result<Self, Unreadable> {
         let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-        let payload = match Value::parse(text) {
+        let payload = match parse(text) {
             Ok(value) => value,
             Err(error) if begins_like_json(text) => {
                 return Err(Unreadable::Json(error));
@@ -152,6 +164,13 @@ impl<'a> Document<'a> {
         self.spelled
             .get_or_init(|| Value::parse(&quote_numbers(self.text)).ok())
             .as_ref()
+    }
+}
+
+fn text_of<'a>(fields: Fields<'_>, payload: &'a [u8]) -> Result<&'a str, Unreadable> {
+    match str::from_utf8(payload) {
+        Ok(text) if !fields.content_type.is_some_and(is_binary) => Ok(text),
+        _ => Err(Unreadable::Binary),
     }
 }
 

@@ -137,6 +137,16 @@ impl Input {
 }
 
 impl<'a> Parsed<'a> {
+    /// One record, which is no object.
+    pub const fn of_record(document: &'a Document<'a>) -> Self {
+        Self {
+            document,
+            times: None,
+            without_alerts: None,
+            spellings: &[],
+        }
+    }
+
     fn document_at(&self, selectors: &[Selector]) -> &'a Document<'a> {
         match self.without_alerts {
             Some(without_alerts) if selectors.is_empty() => without_alerts,

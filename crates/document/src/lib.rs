@@ -14,6 +14,7 @@
 //! | `lookup` | follows a path through topics and their values |
 //! | `datum`, `input` | a value within a condition; what a condition reads of a document |
 //! | `condition` | logical expressions over paths |
+//! | `measure` | the numbers that a report sums up |
 //! | `reach` | the topics and the parts of payloads that some paths read |
 //! | `pruning` | parses only what some paths read |
 //! | `object` | a subtree as one value |
@@ -35,6 +36,7 @@ pub mod exact;
 mod input;
 pub mod key;
 mod lookup;
+mod measure;
 mod object;
 mod path;
 mod pruning;
@@ -47,6 +49,7 @@ pub use condition::{Condition, Parameters};
 pub use datum::number_in;
 pub use document::{Document, Fields, Unreadable};
 pub use input::Input;
+pub use measure::Measure;
 pub use object::{Fit, Folded, Object, Part};
 pub use path::Path;
 pub use reach::{INPUTS_MAX, Need, Reach};

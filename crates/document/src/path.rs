@@ -71,6 +71,14 @@ impl Path {
         self.after_wildcard.is_some()
     }
 
+    /// The index of `topic[INDEX]`; `None` for another path.
+    pub const fn topic_level(&self) -> Option<i64> {
+        match self.start {
+            SingularPath::TopicLevel(index) => Some(index),
+            _ => None,
+        }
+    }
+
     /// `None` if it has a wildcard.
     pub(crate) fn into_singular(self) -> Option<SingularPath> {
         self.after_wildcard.is_none().then_some(self.start)

@@ -35,6 +35,14 @@ impl Field {
         Ok(Self { text, parsed })
     }
 
+    /// This field, if a record suffices to evaluate it.
+    pub(crate) fn for_records(self) -> Result<Self, String> {
+        match &self.parsed.needs.outside_queries {
+            Some(error) => Err(error.message.clone()),
+            None => Ok(self),
+        }
+    }
+
     /// The text as it was written.
     pub fn as_str(&self) -> &str {
         &self.text

@@ -128,12 +128,7 @@ impl Condition {
     /// a string that spells a number is that number beside one.
     pub fn is_met(&self, document: &Document<'_>) -> bool {
         self.is_met_in(&Scope {
-            source: &input::Parsed {
-                document,
-                times: None,
-                without_alerts: None,
-                spellings: &[],
-            },
+            source: &input::Parsed::of_record(document),
             binding: &Binding::default(),
             now_us: 0,
             lapses: &[],
