@@ -71,6 +71,9 @@ pub const RECORDS_CAUSES: FeatureLevel = FeatureLevel(8);
 /// The state has the start of each outage, also of one for lack of disk space, and tells outages from jumps of the clock.
 pub const RECORDS_LAPSES: FeatureLevel = FeatureLevel(8);
 
+/// A late write corrects the other versions of its timestamp, so it is a repetition only of the newest of them.
+pub const CORRECTS_READINGS: FeatureLevel = FeatureLevel(8);
+
 /// The level that a request needs, and the part of it that needs the level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Need {

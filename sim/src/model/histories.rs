@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use banyan_core::command::{ChangeHistory, Condition, Delete, HistoryDefinition, Operation, Put, Revert};
+use banyan_core::feature::CORRECTS_READINGS;
 use banyan_core::metadata::Metadata;
 use banyan_core::topic::TopicName;
 
@@ -92,9 +93,14 @@ impl Replay {
             && definitions.values().any(|definition| definition.covers(topic))
         {
             let (topic, number) = (topic.to_string(), PastItem::number_of(payload));
-            let is_twin =
-                |item: &PastItem| (&item.topic, item.timestamp_us, item.number) == (&topic, timestamp_us, number);
-            if !journal.iter().any(|(_, item)| is_twin(item)) {
+            let rivals = journal.iter().map(|(_, item)| item).rev();
+            let rivals = rivals.filter(|item| (&item.topic, item.timestamp_us) == (&topic, timestamp_us));
+            let compared_count = if self.feature_level >= CORRECTS_READINGS {
+                1
+            } else {
+                usize::MAX
+            };
+            if !rivals.take(compared_count).any(|item| item.number == number) {
                 self.revision += 1;
                 let item = PastItem {
                     topic,

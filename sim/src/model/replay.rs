@@ -73,7 +73,7 @@ pub struct Replay {
     pub(super) histories: Histories,
     pub(super) revision: u64,
     pub(super) log_time_us: u64,
-    feature_level: FeatureLevel,
+    pub(super) feature_level: FeatureLevel,
     pub(super) digests: Vec<StateDigest>,
     pub(super) changes: Vec<Change>,
     pub(super) decisions: Vec<Decision>,

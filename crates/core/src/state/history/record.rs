@@ -3,6 +3,7 @@
 use super::HistoryState;
 use super::partition::put_in_partition;
 use super::versions::Versions;
+use crate::feature::CORRECTS_READINGS;
 use crate::keyspace::history::{JournalChange, Stamp, Version, VersionContent, encode_page, past_key};
 use crate::position::MessagePosition;
 use crate::state::rows::{RowSum, Rows, TopicKey, row_hash};
@@ -11,7 +12,7 @@ use crate::state::{ApplyError, Outcome};
 use crate::store::{Direction, RowState};
 use crate::topic::TopicName;
 
-/// Number of versions of one timestamp with which a late write is compared. A client could create any number of them.
+/// Number of versions of one timestamp with which a late write is compared below [`CORRECTS_READINGS`]. A client could create any number of them.
 const TWINS_MAX: usize = 16;
 /// Changes in one page of a journal: about a block of the store.
 const PAGE_CHANGES_MAX: usize = 64;
@@ -72,7 +73,12 @@ impl HistoryState {
         let stamps = Stamp::before(time_us)..Stamp::before(time_us.saturating_add(1));
         let (store, revision, history) = (&store, rows.revision(), &self.table[at]);
         let others = Versions { store, revision }.of_topic(history, topic, stamps, Direction::Descending);
-        for other in others.take(TWINS_MAX) {
+        let compared_count = if rows.level() >= CORRECTS_READINGS {
+            1
+        } else {
+            TWINS_MAX
+        };
+        for other in others.take(compared_count) {
             let other = other?;
             rows.add_work(other.bytes());
             let is_same = match (&other.content, &version.content) {
