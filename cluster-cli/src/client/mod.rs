@@ -13,7 +13,7 @@ use banyan_api::problem::{Problem, ProblemKind};
 use banyan_runtime::net::proxies::Proxy;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
-use ureq::http::{Method, Request, Response, StatusCode};
+use ureq::http::{HeaderMap, Method, Request, Response, StatusCode};
 use ureq::{Agent, AsSendBody, Body};
 
 use self::incoming::Incoming;
@@ -53,7 +53,7 @@ pub(crate) struct Client {
 }
 
 /// A successful answer.
-pub(crate) struct Answer(Body);
+pub(crate) struct Answer(Body, HeaderMap);
 
 /// A request.
 #[derive(Debug, Default)]
@@ -158,8 +158,13 @@ impl Client {
 
     /// Like [`Self::send`], for a body without a time limit as long as data keeps arriving.
     pub(crate) fn send_for_stream(&self, call: &Call<'_>) -> Result<Incoming, CliError> {
-        let answer = self.send_with(&self.streams, call)?;
-        Ok(Incoming::new(answer.0.into_with_config().limit(u64::MAX).reader()))
+        Ok(self.send_for_stream_and_headers(call)?.0)
+    }
+
+    /// Like [`Self::send_for_stream`], and also returns the headers of the answer.
+    pub(crate) fn send_for_stream_and_headers(&self, call: &Call<'_>) -> Result<(Incoming, HeaderMap), CliError> {
+        let Answer(body, headers) = self.send_with(&self.streams, call)?;
+        Ok((Incoming::new(body.into_with_config().limit(u64::MAX).reader()), headers))
     }
 
     fn send_with(&self, agent: &Agent, call: &Call<'_>) -> Result<Answer, CliError> {
@@ -243,7 +248,7 @@ fn run(
 /// Separates successful answers from problems.
 fn answer(response: Response<Body>) -> Result<Result<Answer, Problem>, CliError> {
     let (parts, body) = response.into_parts();
-    let answer = Answer(body);
+    let answer = Answer(body, parts.headers);
     if parts.status.is_success() {
         return Ok(Ok(answer));
     }

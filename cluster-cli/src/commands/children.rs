@@ -3,8 +3,8 @@
 use banyan_api::children::{Child, ChildrenPage};
 use clap::Args;
 
+use super::ReadOptions;
 use super::history::{AsOf, fail_if_partial};
-use super::{ReadOptions, payload_text};
 use crate::client::{Call, Client};
 use crate::error::CliError;
 use crate::output::{Output, shorten};
@@ -59,7 +59,7 @@ fn print(page: &ChildrenPage, output: &mut Output<'_>) -> Result<(), CliError> {
     }
     let row = |child: &Child| {
         let more = if child.beneath_is_partial { "+" } else { "" };
-        let value = child.record.as_ref().map(|record| payload_text(&record.payload));
+        let value = child.record.as_ref().map(|record| record.payload.text());
         [
             child.name.clone(),
             format!("{}{more}", child.beneath),

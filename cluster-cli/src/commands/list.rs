@@ -6,7 +6,7 @@ use banyan_api::timestamp::format_utc;
 use clap::Args;
 
 use super::history::{AsOf, fail_if_partial};
-use super::{ReadOptions, keep, payload_text};
+use super::{ReadOptions, keep};
 use crate::client::{Call, Client};
 use crate::error::CliError;
 use crate::output::{Output, or_dash, shorten};
@@ -116,7 +116,7 @@ impl List {
         let time = |record: &Record| format_utc(record.timestamp);
         if self.values {
             let row = |record: &Record| {
-                let value = shorten(&payload_text(&record.payload), VALUE_CHARACTERS);
+                let value = shorten(&record.payload.text(), VALUE_CHARACTERS);
                 [record.topic.clone(), record.revision.to_string(), time(record), value]
             };
             output.table(

@@ -274,7 +274,7 @@ fn change_text(change: &banyan_api::changes::ChangeItem) -> String {
     match (change.deleted, change.expired) {
         (_, true) => "(expired)".to_owned(),
         (true, _) => format!("{late}(deleted)"),
-        _ => format!("{late}{}", payload_text(&change.record.payload)),
+        _ => format!("{late}{}", change.record.payload.text()),
     }
 }
 
@@ -296,14 +296,4 @@ fn change_setting(
         return output.json(&changed);
     }
     output.line(&format!("revision {}", changed.revision))
-}
-
-/// A record's payload as text for a table.
-fn payload_text(payload: &banyan_api::record::Payload) -> String {
-    match (&payload.payload, &payload.json, &payload.payload_base64) {
-        (Some(text), ..) => text.clone(),
-        (_, Some(json), _) => json.as_str().to_owned(),
-        (_, _, Some(base64)) => format!("base64:{base64}"),
-        _ => String::new(),
-    }
 }

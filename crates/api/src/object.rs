@@ -84,7 +84,7 @@ pub struct ObjectGroup {
     pub max: Option<Number>,
 }
 
-const fn is_zero(count: &u64) -> bool {
+pub(crate) const fn is_zero(count: &u64) -> bool {
     *count == 0
 }
 

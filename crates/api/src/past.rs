@@ -4,6 +4,12 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::changes::ChangeItem;
+use crate::object::ObjectDoubt;
+
+/// The header of a table that stands for [`PastPage::partial`].
+pub const PARTIAL_HEADER: &str = "banyan-partial";
+/// The header of a table that stands for [`PastPage::truncated`]. It has the time of the horizon.
+pub const TRUNCATED_HEADER: &str = "banyan-truncated";
 
 /// Default of `keep_s`: 7 days.
 pub const KEEP_S_DEFAULT: u64 = 7 * 86_400;
@@ -109,30 +115,65 @@ pub struct PastPage {
     pub truncated: bool,
     /// Values and deletions, by topic and then by timestamp. Empty with `step_s`.
     pub items: Vec<ChangeItem>,
-    /// With `step_s`: the steps that have numbers, by topic and then by time.
+    /// With `step_s`: the steps that have figures, by topic or group and then by time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub steps: Option<Vec<PastStep>>,
+    /// The sum of `mismatched` in the `steps` of this page.
+    #[serde(default, skip_serializing_if = "crate::object::is_zero")]
+    pub mismatched: u64,
+    /// Up to five of those readings, with their causes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub doubts: Vec<ObjectDoubt>,
     /// The cursor of the next page; `null` on the last. A page may be empty and still have one.
     pub next: Option<String>,
 }
 
-/// The numbers that a topic had in one step of time.
+/// The figures of a topic, or of a group of topics, in one step of time. A value holds until it is replaced, deleted or expires.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct PastStep {
-    /// The topic.
-    pub topic: String,
-    /// The beginning of the step, microseconds since the Unix epoch: a multiple of its length.
+    /// The topic; absent with `group_by`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub topic: Option<String>,
+    /// With `group_by`: the levels that its topics have in common, joined by `/`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
+    /// With `group_by`: the number of topics that have figures in this step.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub topics: Option<u64>,
+    /// The beginning of the step, microseconds since the Unix epoch.
     pub at: u64,
-    /// How many there are.
+    /// The beginning of the next step, in the same unit.
+    pub ends_at: u64,
+    /// The beginning as a local date and time, with its offset.
+    pub from: String,
+    /// The number of readings within the step.
     pub count: u64,
-    /// The least.
-    pub min: f64,
-    /// The greatest.
-    pub max: f64,
-    /// Their sum.
+    /// The least value that has held; `null` if none has.
+    pub min: Option<f64>,
+    /// The greatest one.
+    pub max: Option<f64>,
+    /// The sum of the readings.
     pub sum: f64,
-    /// The one with the latest timestamp.
-    pub last: f64,
+    /// The last value that has held.
+    pub last: Option<f64>,
+    /// The mean of the readings; `null` without any.
+    pub mean: Option<f64>,
+    /// The mean of the values that have held, weighted by time.
+    pub average: Option<f64>,
+    /// What a counter has gained. The rise between two readings is spread evenly over the time between them.
+    pub increase: f64,
+    /// How often the counter has fallen by more than a tenth, and so has begun again at 0.
+    pub resets: u64,
+    /// The values that are no numbers, and the single low readings that `increase` leaves out.
+    pub mismatched: u64,
+}
+
+impl PastStep {
+    /// Its topic, or else its group.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        self.topic.as_ref().or(self.group.as_ref()).map_or("", String::as_str)
+    }
 }
 
 /// Body of `POST /v1/history/revert`.

@@ -146,6 +146,19 @@ pub struct Payload {
     pub json: Option<Json>,
 }
 
+impl Payload {
+    /// The payload for people. A binary one is `base64:` and its base64.
+    #[must_use]
+    pub fn text(&self) -> String {
+        match (&self.payload, &self.json, &self.payload_base64) {
+            (Some(text), ..) => text.clone(),
+            (_, Some(json), _) => json.as_str().to_owned(),
+            (_, _, Some(base64)) => format!("base64:{base64}"),
+            _ => String::new(),
+        }
+    }
+}
+
 /// Reads a member that is present, including `null`, which `Option` alone would treat as missing.
 fn present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Json>, D::Error> {
     Json::deserialize(deserializer).map(Some)

@@ -35,7 +35,7 @@ pub use observation::{
     RulesSeen, RunSettings, SnapshotSeen, TimesSeen, in_effect_from,
 };
 pub use operation::{Answer, BLIND, Call, Condition, Consistency, KILLED, ObservedValue, Operation, Transport};
-pub use past::{CHART, ChartStep, Moment, PastAnswer, PastContent, PastItem, READINGS};
+pub use past::{CHARTS, ChartStep, Moment, PastAnswer, PastContent, PastItem, READINGS};
 pub use recorder::{Connection, Departure, History, Now, OpId, ProtocolError, Receipt, Recorder, SubId};
 pub use serial::Serial;
 pub use subscription::{Delivery, Subscription};

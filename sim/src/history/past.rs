@@ -97,8 +97,13 @@ pub const READINGS: [(u64, u64); 7] = [
     (1_700_000_025, 5),
 ];
 
-/// Their chart in steps of 10 s.
-pub const CHART: [ChartStep; 2] = [
-    [1_700_000_000_000_000, 3, 1, 8, 11, 2],
-    [1_700_000_020_000_000, 3, 3, 9, 17, 5],
-];
+/// Their chart in steps of 10 s. Either of the two with one timestamp may have been written last, and then corrects the other.
+pub const CHARTS: [[ChartStep; 3]; 2] = [chart_ending_with(3), chart_ending_with(5)];
+
+const fn chart_ending_with(last: u64) -> [ChartStep; 3] {
+    [
+        [1_700_000_000_000_000, 3, 1, 8, 11, 2],
+        [1_700_000_010_000_000, 0, 2, 2, 0, 2],
+        [1_700_000_020_000_000, 2, last, 9, 9 + last, last],
+    ]
+}

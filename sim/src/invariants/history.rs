@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::history::{CHART, Finished, Invariant, Moment, PastAnswer, PastContent, PastItem, Violation};
+use crate::history::{CHARTS, Finished, Invariant, Moment, PastAnswer, PastContent, PastItem, Violation};
 use crate::model::Replay;
 
 /// The name of the check.
@@ -48,8 +48,8 @@ fn check(answer: &PastAnswer, replay: &Replay) -> Result<(), String> {
             let changes = replay.journal(filter, answered).filter(|item| item.revision > *since);
             compare(items, changes).map_err(|wrong| format!("the feed since {since} {wrong}"))
         }
-        PastContent::Chart(steps) if *steps == CHART => Ok(()),
-        PastContent::Chart(steps) => Err(format!("the chart is {steps:?} instead of {CHART:?}")),
+        PastContent::Chart(steps) if CHARTS.iter().any(|chart| steps == chart) => Ok(()),
+        PastContent::Chart(steps) => Err(format!("the chart is {steps:?} instead of one of {CHARTS:?}")),
         PastContent::Revert {
             to,
             unchanged_since,

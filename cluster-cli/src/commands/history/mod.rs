@@ -1,6 +1,5 @@
 //! `banyanctl history`, and the option `--as-of` of other commands.
 
-mod csv_rows;
 mod definitions;
 mod erase;
 mod revert;

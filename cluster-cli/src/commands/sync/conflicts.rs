@@ -7,7 +7,6 @@ use ureq::http::Method;
 
 use super::{path, report, send};
 use crate::client::{Call, Client};
-use crate::commands::payload_text;
 use crate::error::CliError;
 use crate::output::{Output, shorten};
 
@@ -108,7 +107,7 @@ fn rows(conflict: &Conflict) -> impl Iterator<Item = [String; 5]> {
                 "edit"
             }
             .to_owned(),
-            shorten(&payload_text(&branch.payload), VALUE_WIDTH),
+            shorten(&branch.payload.text(), VALUE_WIDTH),
             state.to_owned(),
         ]
     })

@@ -4,13 +4,12 @@ use banyan_api::rows::{ViewGroup, ViewRow};
 use banyan_api::view::RecordError;
 
 use crate::commands::list::VALUE_CHARACTERS;
-use crate::commands::payload_text;
 use crate::error::CliError;
 use crate::output::{Output, or_dash, shorten};
 
 pub(super) fn rows(rows: &[ViewRow], output: &mut Output<'_>) -> Result<(), CliError> {
     let cells = |row: &ViewRow| {
-        let payload = row.record.as_ref().map(|record| payload_text(&record.payload));
+        let payload = row.record.as_ref().map(|record| record.payload.text());
         [
             row.key.to_string(),
             shorten(row.value.get(), VALUE_CHARACTERS),

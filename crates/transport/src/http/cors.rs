@@ -39,7 +39,7 @@ const REQUEST_HEADERS: HeaderValue = HeaderValue::from_static(
 const RESPONSE_HEADERS: HeaderValue = HeaderValue::from_static(
     "ETag, Retry-After, Allow, Banyan-Revision, Banyan-As-Of, Banyan-Created-Revision, Banyan-Timestamp, Banyan-Expires, \
      Banyan-Publisher, Banyan-User-Property, Banyan-Staleness, Banyan-Digest, Banyan-Data-Digest, Banyan-Ignored, \
-     Banyan-User",
+     Banyan-User, Banyan-Partial, Banyan-Truncated",
 );
 /// Seconds that a browser may cache the response to a preflight. Chromium's maximum.
 const PREFLIGHT_MAX_AGE_S: HeaderValue = HeaderValue::from_static("7200");

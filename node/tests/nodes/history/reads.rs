@@ -9,7 +9,7 @@ use banyan_testing::packets::transaction;
 use banyan_testing::{banyanctl, wait};
 use serde_json::{Value, json};
 
-use super::{TIMEOUT, assert_refused, column, get, import, run, start, write};
+use super::{TIMEOUT, assert_refused, column, get, import, run, run_with_code, start, write};
 
 #[test]
 fn values_are_listed_by_time_and_summed_up_by_steps() {
@@ -33,10 +33,9 @@ fn values_are_listed_by_time_and_summed_up_by_steps() {
     );
 
     for offset in ["-45s", "15s"] {
-        let shifted = run(
-            &cluster,
-            &format!("history show plant/a --step 1m --step-offset {offset}"),
-        );
+        let line = format!("history show plant/a --to 360 --step 1m --step-offset {offset}");
+        // The range ends before the history begins.
+        let shifted = run_with_code(&cluster, &line, 1);
         let starts = shifted["steps"]
             .as_array()
             .unwrap()
@@ -47,11 +46,21 @@ fn values_are_listed_by_time_and_summed_up_by_steps() {
             "{shifted}"
         );
     }
-    let steps = json!([
-        {"topic": "plant/a", "at": 60_000_000, "count": 3, "min": 1.0, "max": 5.0, "sum": 9.0, "last": 5.0},
-        {"topic": "plant/a", "at": 240_000_000, "count": 1, "min": 9.0, "max": 9.0, "sum": 9.0, "last": 9.0},
-    ]);
-    for (query, member, expected) in [("", "items", &all["items"]), ("&step_s=60", "steps", &steps)] {
+    let steps = get(&cluster, 0, "/v1/history?filter=%23&step_s=60&to=360")["steps"].take();
+    let figures = |step: &Value| {
+        json!(["at", "count", "min", "max", "sum", "last"].map(|name| step[name].as_f64().unwrap() as u64))
+    };
+    assert_eq!(
+        Value::from_iter(steps.as_array().unwrap().iter().map(figures)),
+        json!([
+            [60_000_000, 3, 1, 5, 9, 5],
+            [120_000_000, 0, 5, 5, 0, 5],
+            [180_000_000, 0, 5, 5, 0, 5],
+            [240_000_000, 1, 5, 9, 9, 9],
+            [300_000_000, 0, 9, 9, 0, 9],
+        ])
+    );
+    for (query, member, expected) in [("", "items", &all["items"]), ("&step_s=60&to=360", "steps", &steps)] {
         let pages = |order| {
             by_pages(
                 &cluster,
@@ -75,7 +84,7 @@ fn values_are_listed_by_time_and_summed_up_by_steps() {
     client.follow("replies");
     client.put(Publish {
         topic: "$db/history".into(),
-        ..transaction(r#"{"topic":"plant/a","step_s":60}"#, "replies", &[])
+        ..transaction(r#"{"topic":"plant/a","step_s":60,"to":360}"#, "replies", &[])
     });
     assert_eq!(
         serde_json::from_slice::<Value>(&client.next().payload).unwrap()["steps"],

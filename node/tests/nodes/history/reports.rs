@@ -96,7 +96,10 @@ fn csv_has_whole_values_and_no_formulas() {
     let lines = Vec::from_iter(csv.lines());
     assert_eq!(
         lines[0],
-        r#""topic","timestamp","revision","writer","user","deleted","value""#
+        concat!(
+            "\u{feff}",
+            r#""topic","timestamp","revision","writer","user","deleted","value""#
+        )
     );
     let cells = [
         "-1.5",
@@ -113,7 +116,7 @@ fn csv_has_whole_values_and_no_formulas() {
     assert!(lines.len() == 7 && lines[6].ends_with(r#","true","""#), "{csv}");
 
     let steps = banyanctl::ok(&cluster, &[0], "history show plant/a --step 1m --csv");
-    assert!(steps.trim_end().ends_with(",2,-1.5,0.5,2.5,2.5,1"), "{steps}");
+    assert!(steps.trim_end().ends_with(",2,-1.5,0.5,2.5,2.5,1,0.5,4,0,3"), "{steps}");
     assert_refused(&cluster, "history show plant/a --csv -o json", "either");
 }
 
@@ -124,10 +127,10 @@ fn csv_of_days_has_local_dates_and_no_day_before_the_range() {
     for (value, second) in [(9, 853_200), (1, 860_400)] {
         write(&cluster, &format!("put plant/a {value} --timestamp {second}"));
     }
-    let line = "history show plant/a --from 1970-01-11T00:00+02:00 --step 1d --step-offset -2h --csv";
+    let line = "history show plant/a --from 1970-01-11T00:00+02:00 --to 1970-01-11T02:00+02:00 --step 1d --step-offset -2h --csv";
     assert_eq!(
         Vec::from_iter(banyanctl::run(&cluster, &[0], line).stdout.lines().skip(1)),
-        [r#""plant/a","1970-01-11T00:00:00+02:00",1,1,1,1,1,1"#]
+        [r#""plant/a","1970-01-11T00:00:00+02:00",1,1,1,9,1,1,5,0.5,1,0"#]
     );
 }
 
@@ -138,8 +141,11 @@ fn one_step_covers_exactly_the_range() {
         write(&cluster, &format!("put plant/a {value} --timestamp {second}"));
     }
     let line = "history show plant/a --from 1970-01-01T00:02Z --to 1970-01-01T00:07Z --step all";
-    let step =
-        json!({"topic": "plant/a", "at": 120_000_000, "count": 2, "min": 1.0, "max": 2.0, "sum": 3.0, "last": 2.0});
+    let step = json!({
+        "topic": "plant/a", "at": 120_000_000, "ends_at": 420_000_000, "from": "1970-01-01T00:02:00Z",
+        "count": 2, "sum": 3.0, "mean": 1.5, "min": 1.0, "max": 9.0, "last": 2.0, "average": 309.0 / 300.0,
+        "increase": 8.5, "resets": 1, "mismatched": 0,
+    });
     // The range begins before the history.
     assert_eq!(run_with_code(&cluster, line, 1)["steps"], json!([step]));
     assert_eq!(
@@ -153,6 +159,60 @@ fn one_step_covers_exactly_the_range() {
     );
     assert_refused(&cluster, "history show plant/a --from -1d --step all", "--to");
     assert_refused(&cluster, &format!("{line} --step-offset 1m"), "omit --step-offset");
+}
+
+#[test]
+fn a_bill_has_the_local_days_of_each_customer() {
+    let cluster = start(1, &[]);
+    for (meter, kwh, time) in [
+        ("acme/1", "149", "10-26T12:00+01:00"),
+        ("acme/1", "100", "10-24T12:00+02:00"),
+        // A wrong reading is corrected, and the correction is taken back.
+        ("acme/2", "5", "10-25T09:00+01:00"),
+        ("acme/2", "\"1\"", "10-25T08:00+01:00"),
+        ("acme/2", "2", "10-25T08:00+01:00"),
+        ("acme/2", "\"1\"", "10-25T08:00+01:00"),
+        ("bolt/1", "\"off\"", "10-25T08:00+01:00"),
+    ] {
+        let line = format!(r#"put plant/{meter} {{"kwh":{kwh}}} --timestamp 2026-{time}"#);
+        banyanctl::ok(&cluster, &[0], &line);
+    }
+    let line = "history show plant/+/+ --path $.kwh --from 2026-10-25 --to 2026-10-27 --zone Europe/Berlin --group-by topic[1]";
+    let days = banyanctl::run(&cluster, &[0], &format!("{line} --step 1d --csv"));
+    assert_eq!(
+        Vec::from_iter(days.stdout.lines().skip(1)),
+        [
+            r#""acme","2026-10-25T00:00:00+02:00",2,2,1,3,100,5,6,52.375,29,0,0"#,
+            r#""acme","2026-10-26T00:00:00+01:00",2,1,5,149,149,149,149,64.75,12,0,0"#,
+            r#""bolt","2026-10-25T00:00:00+02:00",1,0,"","","","",0,"",0,0,1"#,
+        ]
+    );
+    let month = run_with_code(&cluster, &format!("{line} --step 1mo"), 1);
+    assert_eq!(
+        (&month["steps"][0]["increase"], &month["mismatched"]),
+        (&json!(41.0), &json!(1))
+    );
+    let doubt = json!({ "topic": "plant/bolt/1", "cause": "`$.kwh` finds a string, but needs a number" });
+    assert_eq!(month["doubts"], json!([doubt]));
+
+    let first_step =
+        |query: &str| get(&cluster, 0, &format!("/v1/history?topic=plant/acme/1&limit=1&{query}"))["steps"][0].take();
+    assert_eq!(first_step("step_s=7d&path=$.kwh")["from"], "2026-10-19T00:00:00Z");
+    let step = first_step("step_s=1d&path=number($.kwh)&from=2026-10-24T00:00+05:30");
+    assert_eq!(
+        (&step["from"], &step["sum"]),
+        (&json!("2026-10-24T00:00:00+05:30"), &json!(100.0))
+    );
+    for (options, advice) in [
+        ("--step 1d --zone Berlin", "IANA"),
+        ("--from 2026-10-01", "give a `zone`"),
+        ("--step 0", "1mo"),
+        ("--step 1mo --step-offset 1h", "cannot be combined"),
+        ("--step 1d --group-by $.site", "topic[1]"),
+        ("--step 1d --path time($)", "not available here"),
+    ] {
+        assert_refused(&cluster, &format!("history show plant/# {options}"), advice);
+    }
 }
 
 #[test]

@@ -44,6 +44,9 @@ fn no_answer_has_the_past_of_an_unreadable_topic() {
             );
         }
     }
+    // These values are no numbers.
+    let report = |by| get(&node, by, "/v1/history?filter=%23&step_s=1y&group_by=topic[9]").json()["mismatched"].take();
+    assert_eq!([report(ADMIN), report(app)], [4, 1]);
     get(&node, app, &format!("/v1/topics/secret?as_of={then}")).problem(403);
     let preview = |filter| {
         ask(

@@ -3,7 +3,8 @@
 //! | file | responsibility |
 //! |---|---|
 //! | `moment` | the state at an earlier revision or time |
-//! | `page`, `steps` | one page of earlier values; their numbers by steps of time |
+//! | `page` | one page of earlier values |
+//! | `report`, `steps` | one page of their figures by steps of time; the steps of one topic |
 //! | `revert` | the changes that bring an earlier state back |
 //! | `shortfall` | the notice about histories that are cut short |
 //!
@@ -17,6 +18,7 @@ mod moment;
 mod page;
 #[cfg(test)]
 mod past_test;
+mod report;
 mod revert;
 pub(crate) mod shortfall;
 mod steps;
@@ -31,7 +33,9 @@ use banyan_core::topic::TopicName;
 
 pub use self::moment::Moment;
 pub use self::page::{PageError, PageStart, Selection, Values};
+pub use self::report::Report;
 pub use self::revert::{Comparison, Target};
+pub use self::steps::Steps;
 use crate::read::record::{self, Shown};
 
 /// The fields that an answer from histories has in addition. The default is that of other answers.

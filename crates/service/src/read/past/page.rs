@@ -1,15 +1,17 @@
 //! Reads one page of earlier values, topic by topic.
 
+use std::collections::VecDeque;
 use std::ops::Range;
+use std::sync::Arc;
 
 use banyan_api::changes::ChangeItem;
 use banyan_api::past::PastPage;
 use banyan_core::keyspace::history::{Stamp, Version};
-use banyan_core::keyspace::{self, TopicRecord};
+use banyan_core::keyspace::{self, Scan, TopicRecord};
 use banyan_core::state::{HistoryError, Horizon, Past};
 use banyan_core::store::{Direction, StoreError};
 use banyan_core::topic::{TopicFilter, TopicName};
-use banyan_document::{Condition, Path};
+use banyan_document::Condition;
 use banyan_index::meets;
 use banyan_security::Readable;
 
@@ -17,11 +19,9 @@ use super::steps::Steps;
 use crate::read::record::{Shown, weight};
 
 /// Work after which a page ends, in small versions. It takes some tenths of a second.
-const EXAMINED_MAX: usize = 200_000;
-/// Work after which a page fails, because it cannot end within a step.
-const STEP_EXAMINED_MAX: usize = 10 * EXAMINED_MAX;
+pub(super) const EXAMINED_MAX: usize = 200_000;
 /// The work of finding the versions of a topic, in the same unit.
-const TOPIC_WORK: usize = 32;
+pub(super) const TOPIC_WORK: usize = 32;
 /// Topics that are read at a time, and their approximate size.
 const CHUNK_TOPICS: usize = 64;
 const CHUNK_BYTES: usize = 256 * 1024;
@@ -38,10 +38,8 @@ pub struct Selection {
     pub until: u64,
     /// On a later page, the revision of the first page's horizon.
     pub first_horizon: Option<u64>,
-    /// The length of a step in microseconds, and the path of the numbers.
-    pub steps: Option<(u64, Path)>,
-    /// The beginning of the first whole step, microseconds since the epoch.
-    pub step_offset_us: u64,
+    /// Returns steps instead of values.
+    pub steps: Option<Arc<Steps>>,
     /// Values must meet it.
     pub condition: Option<Condition>,
     /// The order of topics, and of the versions of each.
@@ -60,16 +58,38 @@ impl Selection {
             || self.until < horizon.revision
     }
 
-    /// The beginning of the step that contains `time_us`, and the path of its numbers.
-    fn step_of(&self, time_us: u64) -> Option<(u64, &Path)> {
-        let (length_us, path) = self.steps.as_ref()?;
-        let passed_us = time_us.checked_sub(self.step_offset_us);
-        Some((passed_us.map_or(0, |passed_us| time_us - passed_us % length_us), path))
+    pub(super) fn has_revision_of(&self, version: &Version) -> bool {
+        self.since < version.revision() && version.revision() <= self.until
+    }
+
+    pub(super) fn admits(&self, topic: &TopicName, record: &TopicRecord) -> bool {
+        (self.condition.as_ref()).is_none_or(|condition| meets(condition, topic, record))
     }
 }
 
-/// The first version of a page. Without a stamp, it is the first of the topic.
-pub type PageStart = (TopicName, Option<Stamp>);
+/// The topic or group with which a page begins, and its first version, or a time within its first step. Without a stamp, it begins with
+/// all of them.
+pub type PageStart = (String, Option<Stamp>);
+
+/// The selected topics in their order, also the deleted ones, each with its current record.
+pub(super) struct Topics {
+    scan: Scan,
+    chunk: VecDeque<(TopicName, Option<TopicRecord>)>,
+    has_more: bool,
+}
+
+impl Topics {
+    pub(super) fn next(&mut self) -> Result<Option<(TopicName, Option<TopicRecord>)>, StoreError> {
+        while self.chunk.is_empty() && self.has_more {
+            let mut chunk = Vec::new();
+            self.has_more = self
+                .scan
+                .next_chunk_with_absent(CHUNK_TOPICS, CHUNK_BYTES, &mut chunk)?;
+            self.chunk = chunk.into();
+        }
+        Ok(self.chunk.pop_front())
+    }
+}
 
 /// Why a page cannot be read.
 #[derive(Debug, thiserror::Error)]
@@ -83,6 +103,9 @@ pub enum PageError {
     /// A page cannot end within a step.
     #[error("one step has too many values; choose a shorter one")]
     StepTooLarge,
+    /// The cursor names no topic.
+    #[error("the cursor is invalid")]
+    InvalidCursor,
 }
 
 /// The earlier values that a client has selected and may read.
@@ -101,7 +124,6 @@ pub struct Values {
 #[derive(Default)]
 struct Draft {
     items: Vec<ChangeItem>,
-    steps: Steps,
     rows_max: usize,
     bytes_left: usize,
     examined: usize,
@@ -109,14 +131,12 @@ struct Draft {
 
 impl Draft {
     fn is_full(&self) -> bool {
-        self.items.len() + self.steps.steps.len() >= self.rows_max
-            || self.bytes_left == 0
-            || self.examined >= EXAMINED_MAX
+        self.items.len() >= self.rows_max || self.bytes_left == 0 || self.examined >= EXAMINED_MAX
     }
 }
 
 impl Values {
-    /// Reads at most `rows_max` items or steps, and about `bytes_max` bytes, from `place` on.
+    /// Reads at most `rows_max` values, and about `bytes_max` bytes, from `place` on.
     /// Also returns the next place, from which the caller makes the cursor.
     pub fn page(
         &self,
@@ -131,47 +151,62 @@ impl Values {
         };
         let next = self.fill(&mut draft, place)?;
         let page = PastPage {
-            revision: self.selection.until,
-            horizon: super::horizon(self.past.horizon()),
-            partial: self.past.is_partial(),
-            truncated: self.selection.begins_before(self.past.horizon()),
             items: draft.items,
-            steps: self.selection.steps.is_some().then_some(draft.steps.steps),
-            next: None,
+            ..self.empty_page()
         };
         Ok((page, next))
     }
 
-    fn fill(&self, draft: &mut Draft, place: Option<PageStart>) -> Result<Option<PageStart>, PageError> {
+    /// The fields that all pages have in common.
+    #[must_use]
+    pub fn empty_page(&self) -> PastPage {
+        PastPage {
+            revision: self.selection.until,
+            horizon: super::horizon(self.past.horizon()),
+            partial: self.past.is_partial(),
+            truncated: self.selection.begins_before(self.past.horizon()),
+            ..PastPage::default()
+        }
+    }
+
+    /// The topics from `first` on.
+    pub(super) fn topics_from(&self, first: Option<&str>) -> Result<Topics, PageError> {
         let filter = keyspace::Selection::Filter(self.selection.filter.clone());
-        let direction = self.selection.direction;
-        let now = self.past.with_deleted()?;
-        let mut scan = self.readable.narrow(match &place {
-            Some((topic, _)) => now.resume_scan(filter, direction, topic),
+        let (direction, now) = (self.selection.direction, self.past.with_deleted()?);
+        let first = first
+            .map(TopicName::parse)
+            .transpose()
+            .map_err(|_| PageError::InvalidCursor)?;
+        let scan = self.readable.narrow(match &first {
+            Some(topic) => now.resume_scan(filter, direction, topic),
             None => now.scan(filter, direction),
         });
+        let mut chunk = VecDeque::new();
         // Cursors can be forged.
-        if let Some((topic, first)) = place.filter(|(topic, _)| self.readable.contains(topic))
-            && let Some(next) = self.add_topic(draft, &topic, now.get(&topic)?, first)?
-        {
-            return Ok(Some((topic, Some(next))));
+        if let Some(topic) = first.filter(|topic| self.readable.contains(topic)) {
+            let current = now.get(&topic)?;
+            chunk.push_back((topic, current));
         }
-        loop {
-            let mut topics = Vec::new();
-            let more = scan.next_chunk_with_absent(CHUNK_TOPICS, CHUNK_BYTES, &mut topics)?;
-            for (topic, current) in topics {
-                if draft.is_full() {
-                    return Ok(Some((topic, None)));
-                }
-                if let Some(next) = self.add_topic(draft, &topic, current, None)? {
-                    return Ok(Some((topic, Some(next))));
-                }
-                draft.examined += TOPIC_WORK;
+        Ok(Topics {
+            scan,
+            chunk,
+            has_more: true,
+        })
+    }
+
+    fn fill(&self, draft: &mut Draft, place: Option<PageStart>) -> Result<Option<PageStart>, PageError> {
+        let mut topics = self.topics_from(place.as_ref().map(|(name, _)| name.as_str()))?;
+        while let Some((topic, current)) = topics.next()? {
+            if draft.is_full() {
+                return Ok(Some((topic.to_string(), None)));
             }
-            if !more {
-                return Ok(None);
+            let first = place.as_ref().filter(|(name, _)| name == topic.as_str());
+            if let Some(next) = self.add_topic(draft, &topic, current, first.and_then(|(_, stamp)| *stamp))? {
+                return Ok(Some((topic.to_string(), Some(next))));
             }
+            draft.examined += TOPIC_WORK;
         }
+        Ok(None)
     }
 
     /// Adds the versions of `topic` from `first` on. Returns the first one for which the page has no room.
@@ -185,22 +220,19 @@ impl Values {
         let stamps = self.stamps(draft, topic, current.clone(), first)?;
         for version in self.past.versions(topic, current, stamps, self.selection.direction) {
             let version = version?;
-            let step = self.selection.step_of(version.stamp.timestamp_us);
-            if draft.is_full() && !step.is_some_and(|(at, _)| draft.steps.is_open(topic, at)) {
+            if draft.is_full() {
                 return Ok(Some(version.stamp));
             }
             draft.examined += weight(1, version.bytes());
-            if step.is_some() && draft.examined > STEP_EXAMINED_MAX {
-                return Err(PageError::StepTooLarge);
-            }
-            match (step, version.record()) {
-                _ if !self.selects(topic, &version) => {}
-                (Some((at, path)), Some(record)) => draft.steps.add(topic, at, record, path),
-                (Some(_), None) => {}
-                (None, _) => {
-                    draft.bytes_left = draft.bytes_left.saturating_sub(topic.len() + version.bytes());
-                    draft.items.push(super::item(topic, &version, self.shown));
-                }
+            // As in a feed, deletions need not meet the condition.
+            let is_admitted = || {
+                version
+                    .record()
+                    .is_none_or(|record| self.selection.admits(topic, record))
+            };
+            if self.selection.has_revision_of(&version) && is_admitted() {
+                draft.bytes_left = draft.bytes_left.saturating_sub(topic.len() + version.bytes());
+                draft.items.push(super::item(topic, &version, self.shown));
             }
         }
         Ok(None)
@@ -253,21 +285,5 @@ impl Values {
                 })
             }
         })
-    }
-
-    /// As in a feed, deletions need not meet the condition.
-    fn selects(&self, topic: &TopicName, version: &Version) -> bool {
-        let Selection {
-            since,
-            until,
-            condition,
-            ..
-        } = &self.selection;
-        *since < version.revision()
-            && version.revision() <= *until
-            && condition
-                .as_ref()
-                .zip(version.record())
-                .is_none_or(|(condition, record)| meets(condition, topic, record))
     }
 }

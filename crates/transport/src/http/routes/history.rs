@@ -1,11 +1,11 @@
 //! The routes of histories and of presence.
 
-use banyan_api::NDJSON;
 use banyan_api::past::{
     HistoryList, HistorySettings, HistoryStatus, PastPage, RevertAnswer, RevertRequest, SettingChanged,
 };
 use banyan_api::presence::PresenceSettings;
 use banyan_api::problem::ProblemKind::*;
+use banyan_api::{CSV, NDJSON};
 
 use super::parameters::*;
 use super::reads::{WHERE, of_records};
@@ -13,7 +13,7 @@ use super::{ADMIN, DELETE, GET, POST, PUT, Route, route};
 use crate::http::access::Needs::ByHandler;
 use crate::http::history::{definitions, erase, revert, values};
 use crate::http::openapi::Values::{Flag, Number, OneOf, Text};
-use crate::http::openapi::{Description, Parameter, anything, call, path, query, schema};
+use crate::http::openapi::{Description, Parameter, anything, call, header, path, query, schema};
 use crate::http::sessions::presence;
 
 const NAME: Parameter = path("name", Text, "Up to 64 lowercase letters, digits, `_` and `-`.");
@@ -100,8 +100,8 @@ fn list_values() -> Description {
             query("until", Number, "Only writes up to this revision."),
             query(
                 "step_s",
-                Number,
-                "Returns `steps` of this many seconds instead of values.",
+                Text,
+                "Returns `steps` instead of values: of so many seconds, of a length such as `15m`, `1d`, `1w`, `1mo` or `1y`, or with `all` one from `from` to `to`.",
             ),
             query(
                 "step_offset_s",
@@ -109,9 +109,19 @@ fn list_values() -> Description {
                 "Shifts the steps by this many seconds: with `-7200`, days begin at midnight in UTC+2.",
             ),
             query(
+                "zone",
+                Text,
+                "The IANA time zone of steps and of dates without an offset. By default, steps have the offset of `from`, or else UTC.",
+            ),
+            query(
+                "group_by",
+                Text,
+                "With `step_s`: one row for all topics that agree in these levels, such as `topic[1]` or `topic[1],topic[2]`.",
+            ),
+            query(
                 "path",
                 Text,
-                "With `step_s`: the path of the numbers, such as `$.celsius`; by default `$`.",
+                "With `step_s`: the path of the numbers, such as `$.celsius`, or a function as in a query; by default `$`.",
             ),
             WHERE,
             query(
@@ -124,9 +134,13 @@ fn list_values() -> Description {
     of_records(description)
         .responds(
             200,
-            "A page. With `Accept: application/x-ndjson`, all items or steps, one per line, and then a `ListEnd`.",
-            &[("application/json", schema::<PastPage>), (NDJSON, anything)],
+            "A page. With `Accept: application/x-ndjson`, all items or steps, one per line, and then a `ListEnd`. With `Accept: text/csv`, all as a table.",
+            &[("application/json", schema::<PastPage>), (NDJSON, anything), (CSV, anything)],
         )
+        .sets(&[
+            header("Banyan-Partial", Flag, "Of a table: the filter also matches topics without a history."),
+            header("Banyan-Truncated", Text, "Of a table: values may be missing, because the history is complete only from this time on."),
+        ])
         .fails(&[InvalidFilter, InvalidTopic, InvalidCursor, NoHistory])
 }
 

@@ -57,7 +57,7 @@ pub(crate) async fn get_root(http: Caller, target: RequestTarget, headers: Heade
     }
     refuse(&query, &["view"], &[], "can only be used with topic=.")?;
     conditions::refuse_tags(&headers)?;
-    let stream = accepts_ndjson(&headers);
+    let stream = accepts(&headers, NDJSON);
     let limit = query.limit(stream)?;
     let shown = query.shown(true)?;
     if query.flag("count", false)? {
@@ -226,7 +226,7 @@ pub(crate) fn refuse(query: &Query, names: &[&str], except: &[&str], why: &str) 
 }
 
 /// Whether the client requests one item per line.
-pub(crate) fn accepts_ndjson(headers: &HeaderMap) -> bool {
+pub(crate) fn accepts(headers: &HeaderMap, media_type: &str) -> bool {
     let mut types = headers
         .get_all(ACCEPT)
         .iter()
@@ -238,7 +238,7 @@ pub(crate) fn accepts_ndjson(headers: &HeaderMap) -> bool {
             .next()
             .unwrap_or_default()
             .trim()
-            .eq_ignore_ascii_case(NDJSON)
+            .eq_ignore_ascii_case(media_type)
     })
 }
 

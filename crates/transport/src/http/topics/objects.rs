@@ -71,7 +71,7 @@ pub(crate) async fn find(http: Caller, target: RequestTarget, headers: HeaderMap
     if let Some(format) = results::format(&query)? {
         return results::respond(&http, &query, &headers, format).await;
     }
-    let is_stream = list::accepts_ndjson(&headers);
+    let is_stream = list::accepts(&headers, banyan_api::NDJSON);
     object_cursor::unpack(&mut query, is_stream);
     if query.get("cursor").is_some() && query.get("filter").is_none() {
         let advice =

@@ -67,7 +67,7 @@ pub(in crate::http) async fn get_errors(http: Caller, target: RequestTarget, hea
 }
 
 async fn respond(http: &Caller, name: String, subject: Subject, query: &Query, headers: &HeaderMap) -> Answer {
-    let is_stream = list::accepts_ndjson(headers);
+    let is_stream = list::accepts(headers, banyan_api::NDJSON);
     let (limit, counts) = (query.limit(is_stream)?, query.flag("count", false)?);
     if counts {
         list::refuse(query, &["cursor", "limit"], &[], "cannot be combined with count=true.")?;

@@ -143,6 +143,7 @@ impl From<PageError> for Failure {
             PageError::Store(error) => error.into(),
             PageError::History(error) => error.into(),
             PageError::StepTooLarge => Self::parameter("step_s", format_args!("{error}.")),
+            PageError::InvalidCursor => ListError::InvalidCursor.into(),
         }
     }
 }

@@ -1,17 +1,19 @@
 //! `GET /v1/history` and `$db/history`: from the parameters to pages of earlier values.
 
 mod parameters;
+mod steps;
 
 use std::sync::Arc;
 
 use banyan_api::list::LIMIT_DEFAULT;
 use banyan_api::past::PastPage;
 use banyan_api::problem::ProblemKind;
+use banyan_budget::Permit;
 use banyan_core::security::Action;
 use banyan_runtime::blocking;
 use banyan_service::Consistency;
 use banyan_service::read::lists::ListError;
-use banyan_service::read::past::{PageStart, Values};
+use banyan_service::read::past::{PageStart, Report, Values};
 
 use self::parameters::{Parameters, SELECTING};
 use super::failure::Failure;
@@ -59,9 +61,10 @@ pub(crate) async fn answer_request(
     let query = Query::of_json(&members, &parameter_names())?;
     let mut limit = query.limit(false)?.unwrap_or(LIMIT_DEFAULT);
     let pages = Pages::begin(requester.clone(), &query).await?;
-    let _permit = requester.service.budgets().pages.take_soon(&requester.access).await?;
+    let mut permit = requester.service.budgets().pages.take_soon(&requester.access).await?;
     while limit > 0 {
-        let (page, _) = pages.read(limit, bytes_max / 2).await?;
+        let page;
+        (page, _, permit) = pages.read(permit, limit, bytes_max / 2).await?;
         limit = row_count(&page) / 2;
         let answer = blocking::run_in_background(move || serde_json::to_vec(&page).unwrap_or_default()).await;
         if answer.len() <= bytes_max {
@@ -109,20 +112,44 @@ impl Pages {
         })
     }
 
-    /// Reads the page at the present place.
+    pub(crate) fn values(&self) -> &Values {
+        &self.values
+    }
+
+    /// Reads the page at the present place with a `permit` for pages. A long report lets others have that between its turns.
     pub(crate) async fn read(
         &self,
+        mut permit: Permit,
         rows_max: usize,
         bytes_max: usize,
-    ) -> Result<(PastPage, Option<PageStart>), Failure> {
+    ) -> Result<(PastPage, Option<PageStart>, Permit), Failure> {
         let (values, place) = (Arc::clone(&self.values), self.place.clone());
-        let (mut page, next) = blocking::run_in_background(move || values.page(place, rows_max, bytes_max)).await?;
+        let (mut page, next) = match values.selection.steps.clone() {
+            None => blocking::run_in_background(move || values.page(place, rows_max, bytes_max)).await?,
+            Some(steps) => {
+                let begin = move || Report::begin(values, steps, place, rows_max, bytes_max);
+                let mut report = blocking::run_in_background(begin).await?;
+                loop {
+                    let is_complete;
+                    // The thread holds the permit, because it continues if the client disconnects.
+                    (is_complete, report, permit) =
+                        blocking::run_in_background(move || (report.work(), report, permit)).await;
+                    if is_complete? {
+                        break blocking::run_in_background(move || report.finish()).await;
+                    }
+                    drop(permit);
+                    permit = (self.requester.service.budgets().pages)
+                        .take(&self.requester.access)
+                        .await;
+                }
+            }
+        };
         let first_horizon = self.values.selection.first_horizon.unwrap_or(page.horizon.revision);
         page.next = next
             .as_ref()
             .map(|place| self.parameters.cursor(page.revision, first_horizon, place));
         match self.requester.access.readable(Some(&self.values.selection.filter)) == self.values.readable {
-            true => Ok((page, next)),
+            true => Ok((page, next, permit)),
             false => Err(ListError::RulesChanged.into()),
         }
     }

@@ -2,23 +2,24 @@
 //!
 //! A cursor is JSON in base64url. It holds no snapshot: versions never change, so every node can continue it.
 
-use banyan_api::duration::parse_offset_s;
+use std::sync::Arc;
+
 use banyan_api::record::{decode_base64url, encode_base64url};
 use banyan_core::keyspace::history::Stamp;
 use banyan_core::position::MessagePosition;
-use banyan_core::topic::{TopicFilter, TopicName};
-use banyan_document::Path;
+use banyan_core::topic::TopicFilter;
 use banyan_service::read::lists::ListError;
 use banyan_service::read::past::{PageStart, Selection};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+use super::steps;
 use crate::request::Requester;
 use crate::request::failure::Failure;
 use crate::request::query::Query;
 
 /// The parameters that a cursor contains.
-pub(super) const SELECTING: [&str; 12] = [
+pub(super) const SELECTING: [&str; 14] = [
     "filter",
     "topic",
     "from",
@@ -27,6 +28,8 @@ pub(super) const SELECTING: [&str; 12] = [
     "until",
     "step_s",
     "step_offset_s",
+    "zone",
+    "group_by",
     "path",
     "where",
     "order",
@@ -95,7 +98,7 @@ impl Parameters {
             first_horizon: Some(first_horizon),
             ..parameters.selection(requester).await?
         };
-        Ok((parameters, selection, Some((TopicName::parse(&topic)?, stamp))))
+        Ok((parameters, selection, Some((topic, stamp))))
     }
 
     /// Whether items have their payloads.
@@ -110,39 +113,16 @@ impl Parameters {
             (None, Some(topic)) => TopicFilter::parse(topic.as_str())?,
             _ => return Err(Failure::parameter("filter", "give either filter or topic.")),
         };
-        let steps = match (query.seconds::<u32>("step_s")?, query.get("path")) {
-            (None, None) => None,
-            (None, Some(_)) => return Err(Failure::parameter("path", "can only be used with step_s.")),
-            (Some(0), _) => return Err(Failure::parameter("step_s", "write 1 or more.")),
-            (Some(step_s), path) => Some((
-                u64::from(step_s) * 1_000_000,
-                Path::parse(path.unwrap_or("$")).map_err(|error| Failure::parameter("path", error))?,
-            )),
-        };
-        let offset_s = query.parsed("step_offset_s", |text| parse_offset_s(text.trim_start()))?;
-        let step_offset_us = match (offset_s, &steps) {
-            (None, _) => 0,
-            (Some(offset_s), Some((length_us, _))) => {
-                (i64::from(offset_s) * 1_000_000).rem_euclid(*length_us as i64) as u64
-            }
-            (Some(_), None) => return Err(Failure::parameter("step_offset_s", "can only be used with step_s.")),
-        };
-        let time = |name| query.time(name, self.now_us);
-        let times = time("from")?.unwrap_or(0)..time("to")?.unwrap_or(u64::MAX);
-        if times.start > times.end {
-            return Err(Failure::parameter(
-                "from",
-                "is later than `to`; for the latest first, write order=desc.",
-            ));
-        }
+        let zone = steps::zone(&query)?;
+        let times = steps::times(&query, zone.as_ref(), self.now_us)?;
+        let steps = steps::steps(&query, zone, times.clone(), self.now_us)?;
         Ok(Selection {
             filter,
             times,
             since: query.number("since")?.unwrap_or(0),
             until: query.number("until")?.unwrap_or(u64::MAX),
             first_horizon: None,
-            steps,
-            step_offset_us,
+            steps: steps.map(Arc::new),
             condition: query
                 .condition(&requester.service.budgets().conditions, &requester.access)
                 .await?,
@@ -157,7 +137,7 @@ impl Parameters {
             now_us: self.now_us,
             until,
             first_horizon,
-            topic: topic.to_string(),
+            topic: topic.clone(),
             stamp: stamp.map(|Stamp { timestamp_us, position }| (timestamp_us, position.revision, position.ordinal)),
         };
         encode_base64url(&serde_json::to_vec(&cursor).unwrap_or_default())
