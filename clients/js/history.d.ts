@@ -2,8 +2,11 @@ import type { CallOptions, Database, TopicRecord } from './index.js'
 
 /** The values and deletions of the topics that match `filter`, by topic and then by timestamp, the current ones included. */
 export function history<T = unknown>(db: Database, filter: string, options?: HistoryOptions): Promise<Past<Version<T>>>
-/** Their numbers, summed up for each topic in steps of `seconds`. Steps without a number are omitted. */
-export function historySteps(db: Database, filter: string, seconds: number, options?: StepOptions): Promise<Past<Step>>
+/**
+ * Their numbers, summed up in steps for each topic or group. A `step` is seconds, a length such as `15m`, `1d`, `1w`, `1mo` or `1y`, or
+ * `all` for one step from `fromTime` to `toTime`.
+ */
+export function historySteps(db: Database, filter: string, step: number | string, options?: StepOptions): Promise<Past<Step>>
 
 /** `timeout` applies to each page. */
 export interface HistoryOptions extends CallOptions {
@@ -29,7 +32,11 @@ export interface HistoryOptions extends CallOptions {
 export interface StepOptions extends HistoryOptions {
   /** The place of the number in a value, such as `$.celsius`. The default is the whole value. */
   path?: string
-  /** Shifts the steps, seconds. Local days begin at `new Date().getTimezoneOffset() * 60`. */
+  /** The IANA time zone whose calendar the steps follow, such as `Europe/Berlin`. The default is UTC. */
+  zone?: string
+  /** Joins the topics that agree in these levels, such as `topic[1]` or `topic[1],topic[2]`. */
+  groupBy?: string
+  /** Instead of `zone`: shifts the steps, seconds. */
   offset?: number
 }
 
@@ -64,13 +71,30 @@ export interface Version<T = unknown> {
   late: boolean
 }
 
+/** A value holds until it is replaced, deleted or expires. */
 export interface Step {
+  /** The topic. With `groupBy`, the levels that the group has in common, joined by `/`. */
   topic: string
+  /** The number of topics that have figures in it. */
+  topics: number
   /** Its beginning. */
   at: Date
+  endsAt: Date
+  /** Its beginning as a local date and time, with the offset. */
+  from: string
+  /** The number of readings within it, their sum, and their mean. */
   count: number
-  min: number
-  max: number
   sum: number
-  last: number
+  mean: number | null
+  /** Of the values that have held in it. `null` if none has. */
+  min: number | null
+  max: number | null
+  last: number | null
+  /** Their mean, weighted by time. */
+  average: number | null
+  /** What a counter has gained, and how often it has begun again at 0. */
+  increase: number
+  resets: number
+  /** The values that are no numbers, and the single low readings that `increase` leaves out. */
+  mismatched: number
 }

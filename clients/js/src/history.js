@@ -24,15 +24,22 @@ export async function history(db, filter, options = {}) {
 }
 
 /** @type {typeof api.historySteps} */
-export async function historySteps(db, filter, seconds, options = {}) {
-  options = takeOptions(options, [...OPTIONS, 'path', 'offset'])
-  const { offset, ...others } = options
-  check(Number.isInteger(seconds) && seconds > 0, 'a step must be a positive whole number of seconds')
-  return read(db, filter, { step_s: seconds, step_offset_s: offset }, others, (page) => page.steps.map(stepOf))
+export async function historySteps(db, filter, step, options = {}) {
+  options = takeOptions(options, [...OPTIONS, 'path', 'offset', 'zone', 'groupBy'])
+  const { offset, groupBy, ...others } = options
+  const isLength = typeof step === 'string' || (Number.isInteger(step) && step > 0)
+  check(isLength, "a step must be a positive whole number of seconds, or a length such as '1d'")
+  return read(db, filter, { step_s: step, step_offset_s: offset, group_by: groupBy }, others, (page) => page.steps.map(stepOf))
 }
 
 /** @type {(step: any) => api.Step} */
-const stepOf = (step) => ({ ...step, at: dateOf(step.at) })
+const stepOf = ({ group, at, ends_at, ...figures }) => ({
+  topic: group,
+  topics: 1,
+  ...figures,
+  at: dateOf(at),
+  endsAt: dateOf(ends_at),
+})
 
 /** @type {(item: any) => api.Version<any>} */
 function versionOf(item) {

@@ -190,16 +190,26 @@ class Database:
         return await read_past(self._link, filter, {"details": True, "json": False}, options, versions_of)
 
     async def history_steps(
-        self, filter: str, seconds: int, *, path: str = "$", offset: int = 0, **options: Unpack[HistoryOptions]
+        self,
+        filter: str,
+        seconds: int | str,
+        *,
+        path: str = "$",
+        zone: str | None = None,
+        group_by: str | None = None,
+        offset: int = 0,
+        **options: Unpack[HistoryOptions],
     ) -> Past[Step]:
-        """The numbers at `path`, summed up for each topic in steps of `seconds`. Steps without a number are omitted.
+        """The numbers at `path`, summed up in steps for each topic or group.
 
-        `offset` shifts the steps: with -7200, days begin at midnight in UTC+2.
+        `seconds` may also be a length such as `15m`, `1d`, `1w`, `1mo` or `1y`, or `all` for one step from `from_time`
+        to `to_time`. Steps follow the calendar of the IANA time `zone`, or else of UTC. `group_by` joins the topics that
+        agree in levels such as `topic[1]`. Instead of a zone, `offset` shifts the steps by seconds.
         """
         check_options(options, HistoryOptions)
-        if not (isinstance(seconds, int) and seconds > 0):
-            raise Refused("a step must be a positive whole number of seconds")
-        query = {"step_s": seconds, "path": path, **({"step_offset_s": offset} if offset else {})}
+        if not (isinstance(seconds, str) or (isinstance(seconds, int) and seconds > 0)):
+            raise Refused("a step must be a positive whole number of seconds, or a length such as '1d'")
+        query = {"step_s": seconds, "path": path, "zone": zone, "group_by": group_by, "step_offset_s": offset or None}
         return await read_past(self._link, filter, query, options, steps_of)
 
     @eager

@@ -64,14 +64,32 @@ class Version:
 
 @dataclass(frozen=True, slots=True)
 class Step:
+    """A value holds until it is replaced, deleted or expires."""
+
     topic: str
+    """With `group_by`, the levels that the group has in common, joined by `/`."""
     at: datetime
-    """Its beginning."""
+    """Its beginning, with the offset of the zone."""
     count: int
-    min: float
-    max: float
+    """The number of readings within it."""
+    min: float | None
+    """Of the values that have held in it; `None` if none has."""
+    max: float | None
     sum: float
-    last: float
+    last: float | None
+    mean: float | None
+    """Of the readings."""
+    average: float | None
+    """Of the values that have held, weighted by time."""
+    increase: float
+    """What a counter has gained."""
+    resets: int
+    """How often it has begun again at 0."""
+    mismatched: int
+    """The values that are no numbers, and the single low readings that `increase` leaves out."""
+    topics: int
+    """The number of topics that have figures in it."""
+    ends_at: datetime
 
 
 def _time_of(microseconds: int) -> datetime:
@@ -110,8 +128,17 @@ def versions_of(page: dict[str, Any]) -> Iterable[Version]:
 
 
 def steps_of(page: dict[str, Any]) -> Iterable[Step]:
+    figures = "count", "min", "max", "sum", "last", "mean", "average", "increase", "resets", "mismatched"
     for step in page["steps"]:
-        yield Step(step["topic"], _time_of(step["at"]), *map(step.get, ("count", "min", "max", "sum", "last")))
+        if "from" not in step:
+            raise Refused("this node has no steps by the calendar: upgrade it")
+        yield Step(
+            topic=step.get("topic", step.get("group")),
+            at=datetime.fromisoformat(step["from"]),
+            ends_at=_time_of(step["ends_at"]),
+            topics=step.get("topics", 1),
+            **{name: step[name] for name in figures},
+        )
 
 
 async def read_past(
