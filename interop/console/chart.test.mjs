@@ -53,11 +53,11 @@ test('the chart of a topic begins with its history, and misses nothing without a
 
 test('History shows an outage as a gap, among few values and among many', async () => {
   await fill('kept/few', [...every(10, -1000, 20), ...every(10, -260, 20)])
-  // Each step has 109 s, so this outage is shorter than five steps.
+  // Each step has 120 s, so this outage is shorter than five steps.
   await fill('kept/many', [...every(30, -43_500, 720), ...every(30, -21_480, 717)])
   for (const [topic, title, gap] of [
     ['few', /^\$\.heat$/, /^1 gap:9 min$/],
-    ['many', /in steps of 1 min/, /^1 gap:[3-7] min$/],
+    ['many', /in steps of 2 min/, /^1 gap:[3-7] min$/],
   ]) {
     const page = await open(`history/kept/${topic}`)
     await see(page.getByRole('figure'), title)
@@ -94,6 +94,37 @@ test('a deletion is a gap, however short', async () => {
     assert.match(await legend(page, 'gap'), /^1 gap:\d s$/)
     assert.equal(await pieces(page), 2)
   }
+})
+
+test('the legend has the values of the line, with enough digits', async () => {
+  await fill('kept/fine', [...every(10, -90_000, 9), ...every(10, -200, 20)], (index) =>
+    index < 9 ? 900 : 52.5192 + index / 1e4,
+  )
+  const page = await open('history/kept/fine')
+  await becomes(() => legend(page, /Maximum|Minimum/), 'Maximum:52.522,Minimum:52.5201')
+})
+
+test('an open chart shows a late reading, and a correction', async () => {
+  const timestamp = Math.floor(Date.now() / 1000) - 100
+  await set('kept/late', 1)
+  const page = await openChart('kept/late')
+  for (const heat of [70, 50]) {
+    await api('POST', 'publish', [{ topic: 'kept/late', json: { heat }, timestamp, retain: true }])
+    await becomes(() => legend(page, 'Maximum'), `Maximum:${heat}`)
+  }
+})
+
+test('the increase of a counter has a bar for each local day', async () => {
+  const readings = { '2026-10-24T12:00+02:00': 100, '2026-10-26T12:00+01:00': 149, '2026-10-26T13:00+01:00': 3 }
+  await write(
+    node,
+    Object.entries(readings).map(([timestamp, json]) => ({ topic: 'kept/meter', json, timestamp })),
+  )
+  const page = await openPage(`${node.url}/console/#/history/kept/meter`, { timezoneId: 'Europe/Berlin' })
+  await page.getByLabel('Period before the last change').selectOption('7 days')
+  await page.getByLabel('Kind of chart').selectOption('Increase by day')
+  await becomes(() => page.locator('.bar').allTextContents(), ['2026-10-26: 15', '2026-10-25: 25', '2026-10-24: 12'])
+  assert.equal(await legend(page, /Total|Resets/), 'Total:52,Resets:1')
 })
 
 test('without a history, a deletion and a lost connection are gaps', async () => {

@@ -6,7 +6,7 @@ import { afterEach, test } from 'node:test'
 
 import { becomes, range } from '../support/check.mjs'
 import { call } from '../support/http.mjs'
-import { before, closePages, dialog, download, enter, go, openPage, press, see } from './support/browser.mjs'
+import { closePages, dialog, download, enter, go, openPage, press, see } from './support/browser.mjs'
 import { numbered, startNodes, stored, write } from './support/data.mjs'
 
 const [node] = await startNodes()
@@ -20,12 +20,12 @@ const rowWith = (page, hasText) => page.getByRole('row').filter({ hasText })
 const column = (page, title) => page.locator(`td[data-title="${title}"]`).allTextContents()
 const csv = async (page, button = 'Export CSV') =>
   readFileSync(await download(page, button), 'utf8')
-    .split('\r\n')
+    .split('\n')
     .slice(0, -1)
 const series = (topic, count) =>
   write(
     node,
-    range(count).map((index) => ({ topic, payload: String(index) })),
+    range(count).map((index) => ({ topic, payload: String(index), timestamp: Math.floor(Date.now() / 1000) - count + index })),
   )
 const horizon = async (name) => (await api('GET', `history?filter=${name}/%23&limit=1`)).horizon.revision
 afterEach(closePages)
@@ -194,8 +194,8 @@ test('a history is exported with all its pages, as banyanctl writes it', async (
   const page = await open('history/sheet/odd')
   const lines = await csv(page)
   assert.equal(plain(lines[0]), 'topic,timestamp,revision,writer,user,deleted,value')
-  const ends = lines.slice(1).map((line) => /,((true|false),.*)/.exec(line)[1])
-  assert.deepEqual(ends, [`false,"'=1+1"`, 'false,-5', 'false,"say ""a,b"""', 'false,"base64:AP8="', 'true,'])
+  const ends = lines.slice(1).map((line) => /"(true|false)",(.*)/.exec(line)[2])
+  assert.deepEqual(ends, [`"'=1+1"`, '-5', '"say ""a,b"""', '"base64:AP8="', '""'])
   await go(page, 'history/sheet?show=deletions')
   await becomes(() => column(page, 'Change'), ['deleted'])
   assert.deepEqual(await csv(page), [lines[0], lines.at(-1)])
@@ -205,11 +205,12 @@ test('a history is exported with all its pages, as banyanctl writes it', async (
 
   await go(page, 'history/sheet/many')
   const steps = (await csv(page, 'Export these steps as CSV')).map(plain)
-  assert.equal(steps[0], 'topic,from,count,min,mean,max,last,sum')
+  assert.equal(steps[0], 'topic,from,count,min,mean,max,last,sum,average,increase,resets,mismatched')
   assert.equal(
     steps.slice(1).reduce((sum, line) => sum + Number(line.split(',')[2]), 0),
     1200,
   )
+  assert.equal((await csv(page, 'Export this period as CSV')).length, 1 + 1200)
 })
 
 test('a period or a moment before the oldest kept value gets a warning', async () => {
@@ -229,10 +230,10 @@ test('a period or a moment before the oldest kept value gets a warning', async (
   await set('young/a', '3')
   await see(dialog(page), 'Latest:3')
   assert.equal((await csv(page, 'Export this period as CSV')).length, 5)
-  await see(page, /Exported 4 changes. Values may be missing/)
+  await see(page, /Exported the changes. Values may be missing/)
 })
 
-test('later pages of a list and of an export say that the history has dropped changes', async () => {
+test('later pages of a list say that the history has dropped changes', async () => {
   for (const show of ['values', 'changes']) {
     await keep(show)
     for (const index of range(70)) await set(`${show}/a`, `text ${index}`)
@@ -243,16 +244,4 @@ test('later pages of a list and of an export say that the history has dropped ch
     await press(page, 'Show more')
     await see(page, 'The history has dropped old changes since this list was opened')
   }
-
-  await keep('export')
-  await series('export/a', 1200)
-  const page = await open('history/export/a')
-  await see(page, 'Latest:')
-  await before(
-    page,
-    (request) => request.url().includes('cursor='),
-    () => trim('export'),
-  )
-  await csv(page)
-  await see(page, /Exported [\d,]+ changes. Values may be missing/)
 })

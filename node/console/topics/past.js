@@ -1,65 +1,38 @@
 // What every view of a history offers: a warning if values may be missing, and an export as CSV.
 
-import { get, whileBusy } from '../net/api.js'
-import { pagesBy } from '../net/lists.js'
-import { exporting, quoted, saveCsv } from '../ui/csv.js'
+import { request, whileBusy } from '../net/api.js'
+import { link } from '../net/link.js'
+import { saveFile } from '../net/lists.js'
+import { exporting } from '../ui/csv.js'
 import { h } from '../ui/dom.js'
-import { counted, dateTime } from '../ui/format.js'
+import { dateTime } from '../ui/format.js'
 import { notify } from '../ui/widgets.js'
 
-/** As in `banyanctl history show --csv`. */
-const VALUE_COLUMNS = ['topic', 'timestamp', 'revision', 'writer', 'user', 'deleted', 'value']
-const STEP_COLUMNS = ['topic', 'from', 'count', 'min', 'mean', 'max', 'last', 'sum']
-const PAGE_ITEMS = 1000
-const NUMBER = /^-?(0|[1-9]\d*)(\.\d+)?(e[+-]?\d+)?$/i
-
-/** @type {(horizon: Api['Horizon']) => string} */
-const missing = ({ time, revision }) =>
-  `Values may be missing: the history is complete only from ${dateTime(time)} (revision ${revision}).`
+/** @type {(time: number) => string} */
+const missing = (time) => `Values may be missing: the history is complete only from ${dateTime(time)}`
 
 /** @type {(cause: string, horizon: Api['Horizon']) => HTMLElement} */
-export const missingNote = (cause, horizon) => h('p', { class: 'note warn', role: 'status' }, `${cause} ${missing(horizon)}`)
+export const missingNote = (cause, { time, revision }) =>
+  h('p', { class: 'note warn', role: 'status' }, `${cause} ${missing(time)} (revision ${revision}).`)
 
 /** @type {(horizon: Api['Horizon']) => HTMLElement} */
 export const trimmedNote = (horizon) => missingNote('The history has dropped old changes since this list was opened.', horizon)
 
-/** @type {(at: number) => string} RFC 3339, with microseconds */
-const utc = (at) => `${new Date(Math.floor(at / 1000)).toJSON().slice(0, -1)}${String(at % 1000).padStart(3, '0')}Z`
-
-/** @param {Api['ChangeItem']} item */
-function valueRecord({ topic, timestamp, revision, publisher, user, deleted = false, payload, payload_base64 }) {
-  const text = payload_base64 ? `base64:${payload_base64}` : (payload ?? '')
-  const value = deleted ? '' : NUMBER.test(text) ? text : quoted(text)
-  return [quoted(topic), utc(timestamp), revision, publisher && quoted(publisher), user && quoted(user), deleted, value]
-}
-
-/** @type {(step: Api['PastStep']) => unknown[]} the mean has fewer digits, which hides the rounding errors of the sum */
-function stepRecord({ topic, at, count, min, max, last, sum }) {
-  return [quoted(topic), utc(at), count, min, Number((sum / count).toPrecision(15)), max, last, sum]
-}
-
 /**
- * Saves all pages of a history: its values, or with `step_s` its steps.
+ * Saves a history as the node writes it: its values, or with `step_s` its steps.
  *
  * @type {(selection: Query<'/v1/history', 'get'>, signal: AbortSignal) => Promise<void>}
  */
 export async function saveHistory(selection, signal) {
   const noun = selection.step_s ? 'step' : 'change'
-  const query = { ...selection, limit: PAGE_ITEMS, ...(selection.step_s ? {} : { details: true, json: false }) }
-  const { records, horizon } = await exporting(noun, signal, async (signal, progress) => {
-    const begin = () => /** @type {{ records: unknown[][], horizon?: Api['Horizon'] }} */ ({ records: [] })
-    let all = begin()
-    for await (const page of pagesBy((cursor) => whileBusy(() => get('/v1/history', { ...query, cursor }, signal)))) {
-      if (page.isFirst) all = begin()
-      if (page.truncated) all.horizon = page.horizon
-      all.records.push(...(page.steps?.map(stepRecord) ?? page.items.map(valueRecord)))
-      progress(all.records.length)
-    }
-    return all
+  const query = { ...selection, consistency: link.state === 'stale' ? 'local' : undefined }
+  const { table, truncated } = await exporting(noun, signal, async (signal) => {
+    const response = await whileBusy(() => request('/v1/history', query, { headers: { Accept: 'text/csv' }, signal }))
+    return { table: await response.blob(), truncated: response.headers.get('Banyan-Truncated') }
   })
-  saveCsv('history.csv', selection.step_s ? STEP_COLUMNS : VALUE_COLUMNS, records)
-  const done = `Exported ${counted(records.length, noun)}.`
+  saveFile('history.csv', 'text/csv', [table])
+  const done = `Exported the ${noun}s.`
   // With an action, even an empty one, the warning stays until it is dismissed.
-  if (horizon) notify('warn', `${done} ${missing(horizon)}`, null)
+  if (truncated) notify('warn', `${done} ${missing(Date.parse(truncated) * 1000)}.`, null)
   else notify('good', done)
 }

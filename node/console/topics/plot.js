@@ -9,20 +9,24 @@ import { parseJson, SHOWN_MAX } from '../ui/message.js'
 import { live, loaded } from '../ui/page.js'
 import { OUTAGE_FACTOR, sampleOf, timeline } from '../ui/timeline.js'
 import { button } from '../ui/widgets.js'
+import { chartOfIncrease } from './increase.js'
 import { isFollowed, SAMPLED, valuesSeen } from './live.js'
 import { missingNote, saveHistory } from './past.js'
 
 /** @import { Sample } from '../ui/timeline.js' */
 
-/** A period with more values is shown in this many steps. */
+/** A period with more values is shown in at most this many steps. */
 const STEPS = 400
+/** The lengths of steps, seconds. Longer ones are whole days. */
+const LENGTHS = [1, 2, 3, 5, 10, 15, 30, 60, 120, 180, 300, 600, 900, 1800, 3600, 7200, 10_800, 21_600, 43_200]
 /** Deletions are sought among this many of the latest changes. With more changes in a period, an empty step is an outage anyway. */
 const CHANGES_MAX = OUTAGE_FACTOR * STEPS
 const DEPTH_MAX = 8
 const FIELDS_MAX = 100
 const REDRAW_MS = 500
+const REDRAW_DAYS_MS = 10_000
 /** By their seconds. */
-const PERIODS = { 900: '15 minutes', 3600: '1 hour', 86400: '24 hours', 604800: '7 days', Infinity: 'All' }
+const PERIODS = { 900: '15 minutes', 3600: '1 hour', 86400: '24 hours', 604800: '7 days', 2678400: '31 days', Infinity: 'All' }
 const PAYLOADS = { json: false, preview: SHOWN_MAX }
 
 /** @typedef {{ timestamp: number, payload?: string | null }} Value */
@@ -31,7 +35,8 @@ const PAYLOADS = { json: false, preview: SHOWN_MAX }
  * @property {string} title
  * @property {Sample[]} samples
  * @property {number} revision
- * @property {Query<'/v1/history', 'get'>} selection
+ * @property {Query<'/v1/history', 'get'>} selection its values
+ * @property {Query<'/v1/history', 'get'>} [division] the parameters that make its steps
  * @property {Api['Horizon']} [horizon] if the period begins before it
  */
 
@@ -85,15 +90,20 @@ async function readPeriod(selection, path, period_s, signal) {
   const end = newest.items[0]?.timestamp ?? 0
   const period = { ...selection, until: revision, from: isoTime(Math.max(0, end - period_s * 1e6)) }
   const values = await readHistory({ ...period, order: 'desc', limit: STEPS, ...PAYLOADS }, signal)
-  const samples = values.items.map((item) => sampleAt(item, path)).reverse()
+  // Of the values with one timestamp, the last one written corrects the others.
+  const valid = values.items.filter(({ timestamp }, index) => timestamp !== values.items[index - 1]?.timestamp)
+  const samples = valid.map((item) => sampleAt(item, path)).reverse()
   const plain = { title: path, samples, revision, selection: period, horizon: values.truncated ? values.horizon : undefined }
   if (!values.next) return plain
 
   const [oldest] = (await readHistory({ ...period, limit: 1, values: false }, signal)).items
-  const step_s = Math.ceil((Math.min(period_s * 1e6, end - (oldest?.timestamp ?? end)) + 1) / 1e6 / STEPS)
-  const { steps, horizon, truncated } = await readHistory({ ...period, step_s, path, limit: 2 * STEPS }, signal)
+  const start = Math.max(end - period_s * 1e6, oldest?.timestamp ?? end)
+  const shortest_s = (end - start + 1) / 1e6 / STEPS
+  const step_s = LENGTHS.find((length_s) => length_s >= shortest_s) ?? Math.ceil(shortest_s / 86_400) * 86_400
+  const division = { step_s: String(step_s), path, to: isoTime(end + 1000) }
+  const { steps, horizon, truncated } = await readHistory({ ...period, ...division, limit: 2 * STEPS }, signal)
   // Nodes make no steps of `true` and `false`.
-  if (!steps?.length) return { ...plain, title: `${path} in the last ${samples.length} values` }
+  if (!steps?.some(({ count }) => count)) return { ...plain, title: `${path} in the last ${samples.length} values` }
 
   const { items: changes } = await readHistory({ ...period, order: 'desc', limit: CHANGES_MAX, values: false }, signal)
   /** @param {number} [at] */
@@ -103,27 +113,42 @@ async function readPeriod(selection, path, period_s, signal) {
     ({ deleted, timestamp }, index) => deleted && stepOf(changes[index - 1]?.timestamp) > stepOf(timestamp),
   )
   const all = [
-    ...steps.map((step) => ({ ...step, until: Math.min(step.at + step_s * 1e6, end) })),
+    // Between steps with readings, the line holds by itself.
+    ...steps.filter(({ count }, index) => count || !index).map((step) => sampleOfStep(step, start, end)),
     ...deletions.map(({ timestamp }) => sampleOf(timestamp)),
+    // A device's clock may be a little ahead, and the future has no steps.
+    ...samples.filter(({ at, count }) => count && at >= (steps.at(-1)?.ends_at ?? 0)),
   ]
   return {
+    ...plain,
     title: `${path} in steps of ${format.seconds(step_s)}`,
     samples: all.sort((a, b) => a.at - b.at),
-    revision,
-    selection: { ...period, step_s, path },
+    division,
     horizon: truncated ? horizon : plain.horizon,
   }
+}
+
+/** @type {(step: Api['PastStep'], start: number, end: number) => Sample} its part from `start` to `end` */
+function sampleOfStep({ at, ends_at, count, sum, min, max, last, average }, start, end) {
+  // A value that only holds is from before the period.
+  if (!count) return sampleOf(start - 1, last ?? undefined)
+  const held = { min: Number(min), max: Number(max), last: Number(last), average: Number(average) }
+  return { at: Math.max(at, start), until: Math.min(ends_at, end), count, sum, ...held }
 }
 
 /** @type {(samples: Sample[], period_s: number) => number} */
 const startOf = (samples, period_s) => (samples.at(-1)?.until ?? 0) - period_s * 1e6
 
 /** @type {(period: Period, period_s: number, signal: AbortSignal, now?: number) => Content} */
-function chartOf({ title, samples, revision, selection, horizon }, period_s, signal, now) {
+function chartOf({ title, samples, revision, selection, division, horizon }, period_s, signal, now) {
   const start = startOf(samples, period_s)
   // A live chart has moved on since it was selected.
   const shown = { ...selection, until: revision, from: isoTime(Math.max(0, start)) }
-  const save = button(`Export ${selection.step_s ? 'these steps' : 'this period'} as CSV`, () => saveHistory(shown, signal))
+  const to = isoTime((samples.at(-1)?.until ?? 0) + 1000)
+  const save = [
+    button('Export this period as CSV', () => saveHistory(shown, signal)),
+    division && button('Export these steps as CSV', () => saveHistory({ ...shown, ...division, to }, signal)),
+  ]
   const warning = horizon && start < horizon.time && missingNote('This period begins before the oldest kept value.', horizon)
   return h('div', 'stack', warning, timeline(title, samples, start, now), h('div', 'row', save))
 }
@@ -158,11 +183,13 @@ function followHistory(topic, path, period_s, signal) {
   let shown
   async function extend() {
     if (!shown || shown.samples.length > 4 * STEPS) return readPeriod({ topic }, path, period_s, signal)
-    const from = isoTime(shown.samples.at(-1)?.until ?? 0)
+    // A late reading may have any time within the period.
+    const from = isoTime(Math.max(0, startOf(shown.samples, period_s)))
     const further = { topic, from, since: shown.revision, limit: STEPS, ...PAYLOADS }
     const { items, next, revision, horizon } = await readHistory(further, signal)
-    // The history has dropped changes that the chart has not read.
-    if (next || horizon.revision > shown.revision) return readPeriod({ topic }, path, period_s, signal)
+    const isLate = (items[0]?.timestamp ?? Infinity) <= (shown.samples.at(-1)?.until ?? 0)
+    // The history may also have dropped changes that the chart has not read.
+    if (next || isLate || horizon.revision > shown.revision) return readPeriod({ topic }, path, period_s, signal)
     const all = [...shown.samples, ...items.map((item) => sampleAt(item, path))].sort((a, b) => a.at - b.at)
     const start = startOf(all, period_s)
     // The last sample before the period may hold within it.
@@ -193,16 +220,19 @@ function followSeen(topic, path, signal) {
   return live(signal, draw, REDRAW_MS)
 }
 
+/** @typedef {(path: string, period_s: number, signal: AbortSignal) => HTMLElement} Show */
+
 /**
  * The choice of a number in `values` and of a period, above the chart that `show` makes of them; `null` if there are no numbers.
  *
  * @param {Value[]} values
  * @param {number | undefined} period_s the first choice; without it, no period is offered
  * @param {AbortSignal} signal
- * @param {(path: string, period_s: number, signal: AbortSignal) => HTMLElement} show
+ * @param {Show} show
+ * @param {Show} [showIncrease]
  * @returns {Content}
  */
-function chooser(values, period_s, signal, show) {
+function chooser(values, period_s, signal, show, showIncrease) {
   const paths = [...new Set(values.flatMap((value) => [...numbersOf(value).keys()]))].slice(0, FIELDS_MAX)
   if (!paths.length) return null
   const result = h('div')
@@ -211,13 +241,15 @@ function chooser(values, period_s, signal, show) {
     { class: 'inline', onchange: draw },
     field('Field', 'path', paths[0], { options: Object.fromEntries(paths.map((path) => [path, path])) }),
     period_s && field('Period before the last change', 'period', period_s, { options: PERIODS }),
+    showIncrease && field('Kind of chart', 'kind', 'values', { options: { values: 'Values', increase: 'Increase by day' } }),
   )
   let drawing = new AbortController()
   function draw() {
     drawing.abort()
     drawing = new AbortController()
-    const { path, period } = valuesOf(choice)
-    result.replaceChildren(show(path, Number(period), AbortSignal.any([signal, drawing.signal])))
+    const { path, period, kind } = valuesOf(choice)
+    const chosen = (kind === 'increase' && showIncrease) || show
+    result.replaceChildren(chosen(path, Number(period), AbortSignal.any([signal, drawing.signal])))
   }
   draw()
   return [choice, result]
@@ -229,8 +261,13 @@ function chooser(values, period_s, signal, show) {
  * @type {(topic: string, latest: Value[], until: number, signal: AbortSignal) => Content}
  */
 export const chartOfPast = (topic, latest, until, signal) =>
-  chooser(latest, 86_400, signal, (path, period_s, signal) =>
-    loaded(readPeriod({ topic, until }, path, period_s, signal).then((period) => chartOf(period, period_s, signal))),
+  chooser(
+    latest,
+    86_400,
+    signal,
+    (path, period_s, signal) =>
+      loaded(readPeriod({ topic, until }, path, period_s, signal).then((period) => chartOf(period, period_s, signal))),
+    (path, period_s, signal) => loaded(chartOfIncrease({ topic, until }, path, period_s, signal)),
   )
 
 /**
@@ -247,7 +284,13 @@ export async function plot(topic) {
   })
   if (location.hash !== address) return
   const content = past
-    ? chooser(past.items, 3600, signal, (path, period_s, signal) => followHistory(topic, path, period_s, signal))
+    ? chooser(
+        past.items,
+        3600,
+        signal,
+        (path, period_s, signal) => followHistory(topic, path, period_s, signal),
+        (path, period_s, signal) => live(signal, () => chartOfIncrease({ topic }, path, period_s, signal), REDRAW_DAYS_MS),
+      )
     : chooser(valuesSeen(topic), undefined, signal, (path, _, signal) => followSeen(topic, path, signal))
   const title = `Chart of ${topic}`
   if (!content) return void inform(title, h('p', '', 'A chart needs values that are numbers, or JSON with numbers in it.'))

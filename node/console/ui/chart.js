@@ -1,4 +1,4 @@
-// Line charts over time.
+// Charts of lines and bars over time.
 
 import { fill, h } from './dom.js'
 import * as format from './format.js'
@@ -40,13 +40,18 @@ function axis(values) {
 /**
  * @param {string} title
  * @param {Series[]} series
- * @param {{ unit?: format.Format, fromZero?: boolean, gap?: number, outages?: number[][], period?: number[] }} [options] a line
- *   is broken at `null`, and between points that are more than `gap` apart. `outages` are shaded. Each of them, like the `period`
- *   of the axis, is a beginning and an end
+ * @param {object} [options]
+ * @param {format.Format} [options.unit]
+ * @param {boolean} [options.fromZero]
+ * @param {number} [options.gap] a line is broken at `null`, and between points that are further apart
+ * @param {number[][]} [options.outages] they are shaded. Each is a beginning and an end
+ * @param {number[]} [options.period] the beginning and the end of the axis
+ * @param {{ from: number, to: number, value: number, name: string }[]} [options.bars] they rise from 0
  */
-export function chart(title, series, { unit = format.number, fromZero = false, gap = Infinity, outages = [], period } = {}) {
+export function chart(title, series, options = {}) {
+  const { unit = format.number, fromZero = false, gap = Infinity, outages = [], period, bars = [] } = options
   const points = series.flatMap((each) => each.points)
-  const values = points.flatMap(([, value]) => value ?? [])
+  const values = [...points.flatMap(([, value]) => value ?? []), ...bars.map(({ value }) => value)]
   const caption = h('figcaption', '', title)
   if (!values.length) return h('figure', 'chart', caption, h('div', 'empty', 'No values yet'))
   const [first, last] = period ?? bounds(points.map(([at]) => at))
@@ -55,6 +60,15 @@ export function chart(title, series, { unit = format.number, fromZero = false, g
   const percent = (share) => (Math.min(Math.max(share, 0), 1) * 100).toFixed(2)
   /** @param {number} at */
   const x = (at) => percent((at - first) / (last - first || 1))
+  /** @param {number} value */
+  const y = (value) => percent((top - value) / (top - bottom || 1))
+
+  /** @param {(typeof bars)[number]} bar */
+  function bar({ from, to, value, name }) {
+    const margin = (to - from) / 10
+    const d = `M${x(from + margin)},${y(0)}V${y(value)}H${x(to - margin)}V${y(0)}z`
+    return svg('path', { class: 'bar', d }, svg('title', {}, `${name}: ${unit(value)}`))
+  }
 
   /** @type {(points: Series['points'], style: string) => Element[]} */
   function line(points, style) {
@@ -64,7 +78,7 @@ export function chart(title, series, { unit = format.number, fromZero = false, g
       if (value === null) continue
       const [formerAt, former] = points[index - 1] ?? [0, null]
       if (former === null || at - formerAt > gap) parts.push([])
-      parts.at(-1)?.push(`${x(at)},${percent((top - value) / (top - bottom || 1))}`)
+      parts.at(-1)?.push(`${x(at)},${y(value)}`)
     }
     const dots = parts.filter((part) => new Set(part).size === 1).map(([place]) => `M${place}h0`)
     return [
@@ -80,6 +94,7 @@ export function chart(title, series, { unit = format.number, fromZero = false, g
     { viewBox: '0 0 100 100', preserveAspectRatio: 'none', role: 'img', 'aria-label': description },
     svg('path', { class: 'outages', d: outages.map(([from, to]) => `M${x(from)},0H${x(to)}V100H${x(from)}z`).join('') }),
     svg('path', { class: 'rules', d: 'M0,0h100M0,50h100M0,100h100' }),
+    bars.map(bar),
     drawn.map(({ points }, index) => line(points, `line-${index % STYLES}`)),
   )
   /** @type {(name: string, value: string, style?: string, d?: string) => HTMLElement} */

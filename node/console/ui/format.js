@@ -26,6 +26,12 @@ const scaled = (step, units) =>
 export const number = orAbsent((value) =>
   /^\d{1,3}$/.test(String(value)) ? String(value) : (numberFormat ??= new Intl.NumberFormat('en', DIGITS)).format(value),
 )
+/** @type {(spread: number) => Format} as `number`, with enough digits to tell apart values that lie within `spread` */
+export function finely(spread) {
+  const maximumFractionDigits = Math.min(2 - Math.floor(Math.log10(spread)), 15)
+  if (!(spread > 0 && maximumFractionDigits > 2)) return number
+  return orAbsent(new Intl.NumberFormat('en', { ...DIGITS, maximumFractionDigits }).format)
+}
 export const bytes = scaled(1024, ['B', 'KiB', 'MiB', 'GiB', 'TiB'])
 export const micros = scaled(1000, ['µs', 'ms', 's'])
 

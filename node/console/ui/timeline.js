@@ -1,6 +1,7 @@
 // A chart of one number over time, with gaps for its outages.
 
 import { chart } from './chart.js'
+import { finely } from './format.js'
 
 /** A pause is an outage if it is this many times as long as the usual interval. */
 export const OUTAGE_FACTOR = 5
@@ -16,13 +17,22 @@ const SILENCE_SHOWN_US = 60e6
 /**
  * The numbers from `at` to `until`: a single one, or those of a step. With the `count` 0, the topic has no number from `at` on.
  *
- * @typedef {Omit<Api['PastStep'], 'topic'> & { until: number }} Sample
+ * @typedef {Record<'at' | 'until' | 'count' | 'sum' | 'min' | 'max' | 'last' | 'average', number>} Sample
  */
 
 /** @type {(at: number, value?: number) => Sample} */
 export function sampleOf(at, value) {
   const number = value ?? 0
-  return { at, until: at, count: value === undefined ? 0 : 1, min: number, max: number, sum: number, last: number }
+  return {
+    at,
+    until: at,
+    count: value === undefined ? 0 : 1,
+    min: number,
+    max: number,
+    sum: number,
+    last: number,
+    average: number,
+  }
 }
 
 /** @type {(values: number[]) => number} */
@@ -54,7 +64,6 @@ function isOutage(samples, index, pause) {
  * @param {number} [now] by default the time of the last sample
  */
 export function timeline(title, samples, from, now = 0) {
-  const numbers = samples.filter(({ count }) => count)
   const [start, latest] = [Math.max(from, samples[0]?.at ?? 0), samples.at(-1)?.until ?? 0]
   const end = Math.max(latest, now)
   /** @type {number[][]} */
@@ -67,13 +76,20 @@ export function timeline(title, samples, from, now = 0) {
     points.max.push([at, max])
     points.min.push([at, min])
   }
+  /** @type {Sample[]} those that the line shows, so that the legend describes nothing else */
+  const numbers = []
   /** @type {number[] | undefined} the one since the last number */
   let outage
-  for (const [index, { at, until, count, sum, max, min, last }] of samples.entries()) {
+  for (const [index, sample] of samples.entries()) {
+    const { at, until, count, average, max, min, last } = sample
     const next = samples[index + 1]?.at ?? end
     const holds = count > 0 && !isOutage(samples, index, next - until)
-    if (count && (holds || until >= start)) add(at, sum / count, max, min)
-    if (holds && next > until) for (const time of [until, next]) add(time, last)
+    const isShown = count > 0 && (until >= start || (holds && next > start))
+    if (isShown) {
+      numbers.push(sample)
+      add(at, average, max, min)
+    }
+    if (isShown && holds && next > until) for (const time of [until, next]) add(time, last)
     if (count) outage = undefined
     if (holds) continue
     add(until, null)
@@ -82,14 +98,18 @@ export function timeline(title, samples, from, now = 0) {
   }
 
   /** @param {'sum' | 'count'} name */
-  const total = (name) => numbers.reduce((sum, sample) => sum + sample[name], 0)
+  const total = (name) => numbers.reduce((sum, sample) => sum + (sample.at < start ? 0 : sample[name]), 0)
+  const [least, greatest] = [Math.min(...numbers.map(({ min }) => min)), Math.max(...numbers.map(({ max }) => max))]
+  // Rounding must not take the mean beyond the extremes.
+  const mean = total('count') ? Math.min(Math.max(total('sum') / total('count'), least), greatest) : numbers.at(-1)?.last
   const hasSteps = numbers.some(({ at, until }) => until > at)
   const hasSpread = numbers.some(({ min, max }) => min < max)
   const series = [
     { name: 'Latest', points: hasSteps ? [] : points.mean, summary: numbers.at(-1)?.last },
-    { name: 'Mean', points: hasSteps ? points.mean : [], summary: total('sum') / total('count') },
-    { name: 'Maximum', points: hasSpread ? points.max : [], summary: Math.max(...numbers.map(({ max }) => max)) },
-    { name: 'Minimum', points: hasSpread ? points.min : [], summary: Math.min(...numbers.map(({ min }) => min)) },
+    { name: 'Mean', points: hasSteps ? points.mean : [], summary: mean },
+    { name: 'Maximum', points: hasSpread ? points.max : [], summary: greatest },
+    { name: 'Minimum', points: hasSpread ? points.min : [], summary: least },
   ]
-  return chart(title, series, { outages, period: [start, Math.min(end, latest + Math.max(latest - start, SILENCE_SHOWN_US))] })
+  const period = [start, Math.min(end, latest + Math.max(latest - start, SILENCE_SHOWN_US))]
+  return chart(title, series, { outages, period, unit: finely(greatest - least) })
 }
