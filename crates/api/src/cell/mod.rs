@@ -100,6 +100,19 @@ pub fn csv_writer<W: Write>(delimiter: u8, target: W) -> csv::Writer<W> {
         .from_writer(target)
 }
 
+/// A writer of some rows of a table. With `titles` they are the first, and follow a byte order mark, without which Excel does not read UTF-8.
+///
+/// # Errors
+/// None in practice, since it writes to memory.
+pub fn table_writer(titles: Option<Vec<impl AsRef<[u8]>>>) -> Result<csv::Writer<Vec<u8>>, csv::Error> {
+    let Some(titles) = titles else {
+        return Ok(csv_writer(b',', Vec::new()));
+    };
+    let mut writer = csv_writer(b',', Vec::from("\u{feff}"));
+    writer.write_record(titles)?;
+    Ok(writer)
+}
+
 fn needs_mark(text: &str) -> bool {
     let text = text.trim_start_matches('\'');
     let text = text.trim_start_matches(|first: char| first.is_whitespace() || first.is_control());

@@ -152,6 +152,11 @@ impl Query {
         self.condition.as_ref()
     }
 
+    /// What it returns of each object.
+    pub const fn selection(&self) -> &Selection {
+        &self.selection
+    }
+
     /// The inputs that decide whether an object is in the result, and where. An input may occur several times.
     pub fn inputs(&self) -> &[Input] {
         self.inputs.get(..self.deciding_count).unwrap_or_default()

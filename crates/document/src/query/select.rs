@@ -119,12 +119,13 @@ impl Selection {
         self.has_whole || self.names.0.is_empty() && self.functions.is_empty()
     }
 
-    pub(crate) fn functions(&self) -> &[Field] {
+    /// The selected functions.
+    pub fn functions(&self) -> &[Field] {
         &self.functions
     }
 
     /// The selected paths, each as its names. The path of the whole object has none.
-    pub(crate) fn paths(&self) -> Vec<Vec<String>> {
+    pub fn paths(&self) -> Vec<Vec<String>> {
         if self.is_whole() {
             vec![Vec::new()]
         } else {

@@ -170,6 +170,37 @@ fn the_command_prints_columns_groups_and_warnings() {
 }
 
 #[test]
+fn a_table_has_all_objects_or_fails() {
+    let node = secured();
+    let state = |index| json!({ "n": index, "name": "=x", "sim": 8_949_020_000_123_456_782_u64 });
+    publish(
+        &node,
+        &Vec::from_iter((0..2_300).map(|index| (format!("d/{index:04}/a"), state(index)))),
+    );
+    let table = |parameters: &str| {
+        let path = format!("/v1/objects?filter=d/+&{parameters}");
+        ask(&node, ADMIN, "GET", &path, &[("accept", "text/csv")], &Value::Null)
+    };
+    let lines = |parameters: &str| Vec::from_iter(table(parameters).ok().text.lines().map(str::to_owned));
+    let all = lines("select=$.a.n&select=$.a.name&select=$.a.sim&select=$.b&select=length($.a)");
+    assert_eq!(
+        all[0],
+        "\u{feff}\"topic\",\"a.n\",\"a.name\",\"a.sim\",\"b\",\"length($.a)\""
+    );
+    assert_eq!(
+        (all.len(), &*all[2_300]),
+        (2_301, r#""d/2299",2299,"'=x","'8949020000123456782","",3"#)
+    );
+    assert!(lines("order_by=$.a.n&limit=1")[1].starts_with(r#""d/0000","{""a"":{""n"":0,"#));
+    assert_eq!(
+        lines("group_by=$.a.name&total=$.a.n")[1],
+        r#""'=x",2300,2643850,0,2299"#
+    );
+    assert_eq!(lines("count=true")[1], "2300");
+    table("order_by=$.a.n").problem(422);
+}
+
+#[test]
 fn a_stream_has_all_objects_and_then_its_end() {
     let node = secured();
     publish(

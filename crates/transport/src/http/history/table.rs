@@ -1,6 +1,6 @@
 //! Earlier values and their steps as rows of CSV, for a spreadsheet.
 
-use banyan_api::cell::{csv_writer, mark, rounded, verbatim};
+use banyan_api::cell::{mark, rounded, table_writer, verbatim};
 use banyan_api::changes::ChangeItem;
 use banyan_api::past::{PastPage, PastStep};
 use banyan_api::timestamp::format_utc;
@@ -14,22 +14,16 @@ pub(super) enum Table {
 }
 
 impl Table {
-    /// The rows of `page`. The first page also has the titles, after a byte order mark, without which Excel does not read UTF-8.
+    /// The rows of `page`. The first page also has the titles.
     pub(super) fn rows(self, page: &PastPage, is_first: bool) -> Result<Vec<u8>, csv::Error> {
-        let mut chunk = Vec::from(if is_first { "\u{feff}" } else { "" });
-        let mut writer = csv_writer(b',', &mut chunk);
-        if is_first {
-            writer.write_record(self.titles())?;
-        }
+        let mut writer = table_writer(is_first.then(|| self.titles()))?;
         for item in &page.items {
             writer.write_record(value_row(item))?;
         }
         for step in page.steps.iter().flatten() {
             writer.write_record(step_row(step))?;
         }
-        writer.flush()?;
-        drop(writer);
-        Ok(chunk)
+        Ok(writer.into_inner().map_err(csv::IntoInnerError::into_error)?)
     }
 
     fn titles(self) -> Vec<&'static str> {

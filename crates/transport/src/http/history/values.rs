@@ -1,10 +1,9 @@
 //! `GET /v1/history`: earlier values, or their numbers by steps of time.
 
-use axum::http::header::CONTENT_TYPE;
-use axum::http::{HeaderMap, HeaderValue};
+use axum::http::HeaderMap;
 use axum::response::Response;
 use banyan_api::list::{LIMIT_DEFAULT, ListEnd};
-use banyan_api::past::{PARTIAL_HEADER, PastPage, TRUNCATED_HEADER};
+use banyan_api::past::{PastPage, TRUNCATED_HEADER};
 use banyan_api::timestamp::format_utc;
 use banyan_api::{CSV, NDJSON};
 use banyan_runtime::blocking;
@@ -42,7 +41,7 @@ pub(in crate::http) async fn get(http: Caller, target: RequestTarget, headers: H
     Ok(gzip::if_accepted(&headers, list::finish(response, None)))
 }
 
-/// A table has no last line, so its headers show whether it lacks something. All its pages read one snapshot.
+/// All pages of a table read one snapshot, so the first one shows whether it lacks something.
 fn respond_with_table(http: &Caller, pages: Pages, limit: usize) -> Result<Response, Failure> {
     let table = match &pages.values().selection.steps {
         None => Table::Values,
@@ -52,11 +51,7 @@ fn respond_with_table(http: &Caller, pages: Pages, limit: usize) -> Result<Respo
     let coverage = pages.values().empty_page();
     let mut response = ndjson::spawn(http, |http, writer| stream(pages, Some(table), http, limit, writer))?;
     let headers = response.headers_mut();
-    headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/csv; charset=utf-8"));
-    headers.insert("banyan-revision", coverage.revision.into());
-    if coverage.partial {
-        headers.insert(PARTIAL_HEADER, HeaderValue::from_static("true"));
-    }
+    ndjson::mark_as_table(headers, coverage.revision, coverage.partial);
     if coverage.truncated
         && let Ok(complete_from) = format_utc(coverage.horizon.time).try_into()
     {

@@ -135,7 +135,7 @@ fn list_values() -> Description {
         .responds(
             200,
             "A page. With `Accept: application/x-ndjson`, all items or steps, one per line, and then a `ListEnd`. With `Accept: text/csv`, all as a table.",
-            &[("application/json", schema::<PastPage>), (NDJSON, anything), (CSV, anything)],
+            &[("application/json", schema::<PastPage>), (NDJSON, anything), (CSV, schema::<String>)],
         )
         .sets(&[
             header("Banyan-Partial", Flag, "Of a table: the filter also matches topics without a history."),

@@ -4,7 +4,7 @@ use banyan_api::list::LIMIT_MAX;
 use banyan_api::object::{ObjectAt, ObjectLine, ObjectPage};
 use banyan_api::problem::ProblemKind::*;
 use banyan_api::schema::TopicFilter;
-use banyan_api::{EVENT_STREAM, NDJSON};
+use banyan_api::{CSV, EVENT_STREAM, NDJSON};
 
 use super::parameters::*;
 use super::reads::AS_OF;
@@ -60,6 +60,7 @@ pub(super) fn routes() -> Vec<Route> {
                 ("application/json", schema::<ObjectPage>),
                 (NDJSON, schema::<ObjectLine>),
                 (EVENT_STREAM, schema::<String>),
+                (CSV, schema::<String>),
             ],
         )
         .fails(&[InvalidFilter, InvalidCursor, CursorExpired]);

@@ -7,7 +7,7 @@
 //! | `list` | lists by filter, prefix and range; counting |
 //! | `ndjson` | lists as a stream in constant memory |
 //! | `children` | the next level below a topic |
-//! | `objects` | subtrees as documents, and queries of them |
+//! | `objects`, `object_table` | subtrees as documents, and queries of them; their results as CSV |
 //! | `moment` | `as_of` and `as_of_time` of these reads |
 //! | `delete_filter` | delete by filter |
 //! | `node_topics` | topics beneath `$SYS` |
@@ -26,6 +26,7 @@ mod moment;
 pub(super) mod ndjson;
 pub(super) mod node_topics;
 mod object_cursor;
+mod object_table;
 pub(super) mod objects;
 pub(super) mod patch;
 pub(super) mod publish;

@@ -2,11 +2,12 @@
 //! length takes constant memory. The last line is [`ListEnd`]; a stream without it is incomplete.
 
 use axum::body::Body;
-use axum::http::HeaderValue;
 use axum::http::header::CONTENT_TYPE;
+use axum::http::{HeaderMap, HeaderValue};
 use axum::response::Response;
 use banyan_api::NDJSON;
 use banyan_api::list::ListEnd;
+use banyan_api::past::PARTIAL_HEADER;
 use banyan_api::problem::ProblemKind;
 use banyan_runtime::tasks;
 use banyan_service::read::lists::{List, row_bytes};
@@ -145,6 +146,15 @@ async fn write_lines(
 
 pub(crate) fn line<T: serde::Serialize>(value: &T, out: &mut Vec<u8>) -> Result<(), Broken> {
     render::json_line(value, out).map_err(|_| Broken::Source)
+}
+
+/// Makes `headers` those of a stream of CSV. It has no last line, so they have what that would say.
+pub(crate) fn mark_as_table(headers: &mut HeaderMap, revision: u64, is_partial: bool) {
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/csv; charset=utf-8"));
+    headers.insert("banyan-revision", revision.into());
+    if is_partial {
+        headers.insert(PARTIAL_HEADER, HeaderValue::from_static("true"));
+    }
 }
 
 /// A stream with only the last line, which contains a count.

@@ -7,6 +7,7 @@ use axum::http::HeaderMap;
 use axum::response::IntoResponse;
 use banyan_api::object::{DOUBTS_MAX, ObjectAt, ObjectEnd, ObjectItem, ObjectPage};
 use banyan_api::problem::ProblemKind;
+use banyan_api::{CSV, NDJSON};
 use banyan_core::topic::TopicFilter;
 use banyan_document::Condition;
 use banyan_document::query::{self, Evaluation, TooLarge};
@@ -16,6 +17,7 @@ use banyan_service::read::past::{Coverage, Moment};
 
 use super::ndjson::{self, Broken};
 use super::object_cursor::{self, Carried};
+use super::object_table::ObjectTable;
 use super::{list, moment};
 use crate::http::access::Caller;
 use crate::http::extract::consistency::Read;
@@ -71,7 +73,8 @@ pub(crate) async fn find(http: Caller, target: RequestTarget, headers: HeaderMap
     if let Some(format) = results::format(&query)? {
         return results::respond(&http, &query, &headers, format).await;
     }
-    let is_stream = list::accepts(&headers, banyan_api::NDJSON);
+    let is_table = list::accepts(&headers, CSV);
+    let is_stream = is_table || list::accepts(&headers, NDJSON);
     object_cursor::unpack(&mut query, is_stream);
     if query.get("cursor").is_some() && query.get("filter").is_none() {
         let advice =
@@ -94,10 +97,29 @@ pub(crate) async fn find(http: Caller, target: RequestTarget, headers: HeaderMap
     pages.shorten_to(remaining);
     let page = pages.next(&http).await?;
     let response = match is_stream {
+        true if is_table => {
+            check_whole(&page, query.get("limit").is_some())?;
+            let (revision, is_partial) = (page.revision, page.partial);
+            let mut response = ndjson::spawn(&http, |http, writer| pages.write_rows(http, page, remaining, writer))?;
+            ndjson::mark_as_table(response.headers_mut(), revision, is_partial);
+            response
+        }
         true => ndjson::spawn(&http, |http, writer| pages.write_lines(http, page, remaining, writer))?,
         false => render::respond(weight(&page), move || page).await?,
     };
     Ok(gzip::if_accepted(&headers, list::finish(response, read)))
+}
+
+/// A table has no place to say that it lacks objects.
+fn check_whole(page: &ObjectPage, has_limit: bool) -> Result<(), Failure> {
+    let detail = if page.too_large > 0 {
+        "Some objects are too large for this query. Select fewer paths, or read the result as JSON, which names them."
+    } else if page.after.is_some() && !has_limit {
+        "More objects match than one ordered result holds. Give a limit, or omit order_by and after."
+    } else {
+        return Ok(());
+    };
+    Err(Failure::new(ProblemKind::QueryTooLarge, detail))
 }
 
 fn weight(page: &ObjectPage) -> usize {
@@ -161,6 +183,31 @@ impl Pages {
             partial: self.coverage.partial,
             ..page
         })
+    }
+
+    /// As [`write_lines`](Self::write_lines), as CSV. After a failure, the stream is aborted.
+    async fn write_rows(
+        mut self,
+        http: Caller,
+        mut page: ObjectPage,
+        mut remaining: usize,
+        writer: Writer,
+    ) -> Result<(), Broken> {
+        let (table, mut is_first) = (Arc::new(ObjectTable::of(&self.question)), true);
+        loop {
+            remaining -= page.items.len();
+            let (is_last, table) = (page.next.is_none() || remaining == 0, Arc::clone(&table));
+            let chunk = render::run(weight(&page), move || table.rows(&page, is_first)).await;
+            writer.write(chunk.map_err(|_| Broken::Source)?).await?;
+            if is_last {
+                return Ok(());
+            }
+            self.list.rewind().map_err(Failure::from)?;
+            self.shorten_to(remaining);
+            page = self.next(&http).await?;
+            check_whole(&page, true)?;
+            is_first = false;
+        }
     }
 
     /// Writes `page` and those that follow, at most `remaining` objects.
