@@ -109,7 +109,11 @@ def drain(live: LiveQuery) -> None:
 def catching_up(shape: Shape) -> dict[str, float]:
     chance, counts = random.Random(0), {}
     with counting_node(shape) as counted:
-        ask = partial(get, Http(), shape.count())
+
+        def ask() -> None:
+            # A connection would be idle for too long between two counts.
+            get(Http(), shape.count())
+
         for name, before in (
             ("catching up", shape.count()),
             ("catching up with selected values", shape.selection(DEVICES)),
