@@ -55,6 +55,10 @@ impl Access {
             }
             _ => return Ok(()),
         };
+        // Most messages end here, without the cost of reading their topic as text.
+        if metadata.as_bytes().is_empty() && !topic.as_bytes().starts_with(REPLY_PREFIX.as_bytes()) {
+            return Ok(());
+        }
         for named in metadata.response_topic().into_iter().chain([topic.as_str()]) {
             // The node itself has no rules, and passes on the messages of other brokers as they are.
             if is_reply(named)
