@@ -30,7 +30,11 @@ BURST, PAUSE_S = 100, sized(0.25, 0)
 POLL_BURSTS = 10
 VARIABLES = {"BANYAN_WRITE_TIMEOUT_MS": "60000", "BANYAN_SYS_INTERVAL_S": "0", "BANYAN_SLOW_OPERATION_MS": "0"}
 
-Count = Callable[[Callable[[], object]], int]
+# The function that writes a checkpoint. A timer begins one, whatever the readers do, and it costs as much as all earlier writes.
+CHECKPOINT = "write_sorted"
+
+Work = Callable[[], object]
+Count = Callable[[Work, Work], int]
 
 
 def instructions(_: int) -> None:
@@ -49,7 +53,7 @@ def instructions(_: int) -> None:
 
 @contextmanager
 def counting_node(shape: Shape) -> Iterator[Count]:
-    """A node with the devices. The function counts the instructions of all its threads during some work."""
+    """A node with the devices. The function counts the instructions of all its threads for the second of two works."""
     with TemporaryDirectory(prefix="banyan-counts-") as name:
         wrapper = [word for word in callgrind.wrapper(Path(name)) if word not in callgrind.CACHES.split()]
         with started(VARIABLES, size=1, wrapper=wrapper) as cluster:
@@ -58,19 +62,27 @@ def counting_node(shape: Shape) -> Iterator[Count]:
             yield partial(count, cluster, Path(name))
 
 
-def count(cluster: Cluster, folder: Path, work: Callable[[], object]) -> int:
-    settle(cluster)
-    callgrind.control(cluster.nodes[0].pid, "zero")
-    work()
-    settle(cluster)
-    callgrind.control(cluster.nodes[0].pid, "dump")
-    total = 0
-    for dumped in folder.glob("profile.*"):
-        total += callgrind.read_profile(dumped.read_text(errors="replace"))["instructions"]
-        if SIZES.profiles:
-            shutil.copy(dumped, SIZES.profiles / f"{cluster.nodes[0].pid}-{dumped.suffix[1:]}")
-        dumped.unlink()
-    return total
+def count(cluster: Cluster, folder: Path, prepare: Work, work: Work) -> int:
+    """Repeats both if a checkpoint has fallen into the count."""
+    while True:
+        prepare()
+        settle(cluster)
+        callgrind.control(cluster.nodes[0].pid, "zero")
+        work()
+        settle(cluster)
+        callgrind.control(cluster.nodes[0].pid, "dump")
+        profiles = []
+        for dumped in folder.glob("profile.*"):
+            profiles.append(dumped.read_text(errors="replace"))
+            if SIZES.profiles:
+                shutil.copy(dumped, SIZES.profiles / f"{cluster.nodes[0].pid}-{dumped.suffix[1:]}")
+            dumped.unlink()
+        if not any(CHECKPOINT in profile for profile in profiles):
+            return sum(callgrind.read_profile(profile)["instructions"] for profile in profiles)
+
+
+def nothing() -> None:
+    pass
 
 
 def added_to_write() -> float:
@@ -88,15 +100,15 @@ def added_to_write() -> float:
             time.sleep(PAUSE_S)
 
     with counting_node(SHAPES[0]) as counted:
-        began = time.monotonic()
-        alone = counted(partial(report_all, lambda: None))
+        starts: list[float] = []
+        alone = counted(lambda: starts.append(time.monotonic()), partial(report_all, nothing))
         # The alert about silence then reviews each device about once in the measurement.
-        set_alerts(2 * (time.monotonic() - began) + 1)
+        set_alerts(2 * (time.monotonic() - starts[-1]) + 1)
         poll = partial(get, Http(), SHAPES[0].count())
         with closing(LiveQuery(low_batteries(FLEET, select="$.state.battery"))) as live:
             threading.Thread(target=drain, args=(live,), daemon=True).start()
             report_all(poll)
-            beside = counted(partial(report_all, poll))
+            beside = counted(nothing, partial(report_all, poll))
     return (beside - alone) / DEVICES
 
 
@@ -114,12 +126,14 @@ def catching_up(shape: Shape) -> dict[str, float]:
             # A connection would be idle for too long between two counts.
             get(Http(), shape.count())
 
+        def change() -> None:
+            shape.report(chance.sample(range(DEVICES), CHANGES), chance)
+
         for name, before in (
             ("catching up", shape.count()),
             ("catching up with selected values", shape.selection(DEVICES)),
         ):
-            counted(partial(get, Http(), before))
-            unchanged = counted(ask)
-            shape.report(chance.sample(range(DEVICES), CHANGES), chance)
-            counts[f"{shape.name}: {name}, for a change"] = (counted(ask) - unchanged) / CHANGES
+            get(Http(), before)
+            unchanged = counted(ask, ask)
+            counts[f"{shape.name}: {name}, for a change"] = (counted(change, ask) - unchanged) / CHANGES
     return counts
