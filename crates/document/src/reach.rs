@@ -3,7 +3,7 @@
 //! A path needs the topics along it, because it may continue in their values. It also needs the topics beneath its end, but a test of
 //! existence, an age and a simple value need only their timestamps. No other topic can change an input.
 
-use std::collections::BTreeMap;
+use std::cmp::Ordering;
 
 use banyan_api::object::OBJECT_BYTES_MAX;
 
@@ -53,7 +53,8 @@ pub(crate) struct Paths {
     pub keeps_date: bool,
     /// The [key](Input::key) under which the text of the value is kept.
     pub spelled_as: Option<u64>,
-    fields: BTreeMap<String, Self>,
+    /// Sorted by [`order`].
+    fields: Vec<(String, Self)>,
 }
 
 pub(crate) static NOTHING: Paths = Paths {
@@ -62,7 +63,7 @@ pub(crate) static NOTHING: Paths = Paths {
     is_whole: false,
     keeps_date: false,
     spelled_as: None,
-    fields: BTreeMap::new(),
+    fields: Vec::new(),
 };
 static WHOLE: Paths = Paths {
     is_named: true,
@@ -70,7 +71,7 @@ static WHOLE: Paths = Paths {
     is_whole: true,
     keeps_date: false,
     spelled_as: None,
-    fields: BTreeMap::new(),
+    fields: Vec::new(),
 };
 
 impl Reach {
@@ -106,7 +107,7 @@ impl Reach {
         let mut need = if self.has_newest { Need::Time(0) } else { Need::Nothing };
         let (mut paths, mut end) = (&self.paths, root_bytes);
         while !paths.is_whole {
-            let Some(rest) = topic.get(end + 1..) else {
+            let Some(rest) = topic.as_bytes().get(end + 1..) else {
                 return match paths.is_named {
                     _ if paths.needs_value() => Need::Value,
                     true => Need::Time(end),
@@ -116,11 +117,11 @@ impl Reach {
             if paths.is_named {
                 need = Need::Time(end + 1);
             }
-            let level = rest.split_once('/').map_or(rest, |(level, _)| level);
-            match paths.fields.get(level) {
+            let level = rest.split(|byte| *byte == b'/').next().unwrap_or(rest);
+            match paths.field(level) {
                 Some(within) => (paths, end) = (within, end + 1 + level.len()),
                 // Such a child takes the place of the own value.
-                None if level == OWN_VALUE && !paths.is_empty() => break,
+                None if level == OWN_VALUE.as_bytes() && !paths.is_empty() => break,
                 None => return need,
             }
         }
@@ -129,9 +130,7 @@ impl Reach {
 
     /// Whether it may need a topic at or beneath the `level` after the root.
     pub fn needs_level(&self, level: &[u8]) -> bool {
-        self.needs_all()
-            || level == OWN_VALUE.as_bytes()
-            || self.paths.fields.keys().any(|name| name.as_bytes() == level)
+        self.needs_all() || level == OWN_VALUE.as_bytes() || self.paths.field(level).is_some()
     }
 
     const fn needs_all(&self) -> bool {
@@ -164,7 +163,13 @@ impl Paths {
                 }
             }
             [Selector::Name(name), rest @ ..] if name != OWN_VALUE && rest.len() < DEPTH_MAX => {
-                self.fields.entry(name.clone()).or_default().add(rest, input);
+                let at = self.place_of(name.as_bytes()).unwrap_or_else(|at| {
+                    self.fields.insert(at, (name.clone(), Self::default()));
+                    at
+                });
+                if let Some((_, within)) = self.fields.get_mut(at) {
+                    within.add(rest, input);
+                }
             }
             _ => (self.is_read, self.is_whole) = (true, true),
         }
@@ -175,8 +180,16 @@ impl Paths {
         match name {
             _ if self.is_whole => Some(&WHOLE),
             OWN_VALUE => Some(self),
-            _ => self.fields.get(name),
+            _ => self.field(name.as_bytes()),
         }
+    }
+
+    fn field(&self, name: &[u8]) -> Option<&Self> {
+        Some(&self.fields.get(self.place_of(name).ok()?)?.1)
+    }
+
+    fn place_of(&self, name: &[u8]) -> Result<usize, usize> {
+        self.fields.binary_search_by(|(other, _)| order(other.as_bytes(), name))
     }
 
     pub fn has_fields(&self) -> bool {
@@ -201,4 +214,9 @@ impl Paths {
             within.push_filters(&format!("{topic}/{name}"), filters);
         }
     }
+}
+
+/// An order of names in which the lengths decide most comparisons.
+fn order(one: &[u8], other: &[u8]) -> Ordering {
+    one.len().cmp(&other.len()).then_with(|| one.cmp(other))
 }

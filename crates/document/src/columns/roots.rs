@@ -15,10 +15,26 @@ pub(super) struct Roots {
 /// The order of keys, which compares level by level.
 pub fn compare(one: &str, other: &str) -> Ordering {
     let stored = |byte| if byte == b'/' { 0 } else { byte };
-    match one.bytes().zip(other.bytes()).find(|(one, other)| one != other) {
-        Some((one, other)) => stored(one).cmp(&stored(other)),
-        None => one.len().cmp(&other.len()),
+    let (one, other) = (one.as_bytes(), other.as_bytes());
+    let common = common_length(one, other);
+    one.get(common)
+        .copied()
+        .map(stored)
+        .cmp(&other.get(common).copied().map(stored))
+}
+
+/// Roots have long beginnings in common, so this compares a word at a time.
+fn common_length(one: &[u8], other: &[u8]) -> usize {
+    let mut length = 0;
+    for (one, other) in one.as_chunks().0.iter().zip(other.as_chunks().0) {
+        let difference = u64::from_le_bytes(*one) ^ u64::from_le_bytes(*other);
+        if difference != 0 {
+            return length + difference.trailing_zeros() as usize / 8;
+        }
+        length += 8;
     }
+    let rest = one.iter().skip(length).zip(other.iter().skip(length));
+    length + rest.take_while(|(one, other)| one == other).count()
 }
 
 impl Roots {

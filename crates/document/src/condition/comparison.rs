@@ -65,6 +65,18 @@ impl Comparison {
         })
     }
 
+    /// Its results in both `scopes`, if it compares an input with a constant, and both values have the type of that constant.
+    pub fn plain_results<'a, S: Source<'a>>(&'a self, scopes: [&Scope<'_, 'a, S>; 2]) -> Option<[bool; 2]> {
+        let (bound, Operand::Input(input, _)) = (self.as_bound(scopes[0].binding)?, &self.left) else {
+            return None;
+        };
+        let result = |scope: &Scope<'_, 'a, S>| {
+            self.operator
+                .compare_plain(scope.source.get(input, bound.column), bound.constant)
+        };
+        Some([result(scopes[0])?, result(scopes[1])?])
+    }
+
     pub fn new(left: Operand, operator: Operator, right: Operand, text: &str) -> Self {
         let is_of_time = |operand: &Operand| operand.is_time() || operand.is_age();
         Self {

@@ -120,6 +120,10 @@ impl Expression {
             Self::Any(parts) => combine(parts, max, Truth::False),
             Self::All(parts) => combine(parts, min, Truth::True),
             Self::Not(part) => part.alike(scopes, bits, wanted.negated()).map(Truth::negated),
+            // Most changes move a reading that stays on its side of a limit.
+            Self::Compare(comparison) if let Some([before, after]) = comparison.plain_results(scopes) => {
+                (before == after).then_some(if before { Truth::True } else { Truth::False })
+            }
             test => {
                 let outcome = test.outcome(scopes[0], bits);
                 let all = Watched {

@@ -116,11 +116,19 @@ impl Fleet {
 
     /// The topics whose changes it must [consider](Self::concerned). A table has all but those of its alerts.
     pub fn watched(&self) -> Vec<TopicFilter> {
-        let topics = |below| TopicFilter::parse(&format!("{}/{below}", self.roots.filter())).ok();
-        match self.table {
-            Some(_) => self.by_topic.keys().filter_map(topics).collect(),
-            None => vec![self.roots.subtrees.clone()],
+        if self.table.is_none() {
+            return vec![self.roots.subtrees.clone()];
         }
+        // Each change is matched with each filter, so the topics beneath one level share theirs.
+        let widened = |below: &String| match below.rsplit_once('/') {
+            Some((parent, _)) => format!("{}/{parent}/+", self.roots.filter()),
+            None => format!("{}/{below}", self.roots.filter()),
+        };
+        let filters = BTreeSet::from_iter(self.by_topic.keys().map(widened));
+        filters
+            .iter()
+            .filter_map(|text| TopicFilter::parse(text).ok())
+            .collect()
     }
 
     /// The root of the object that must be judged after `change`. All changes through `seen_revision` were considered.
