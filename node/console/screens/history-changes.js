@@ -108,7 +108,7 @@ export function changesOf(past, onlyDeletions) {
           ['Revision', ({ first }) => first.revision, 'number'],
           ['Actions', (operation) => undoButton(filterOf(operation), operation.first), 'controls'],
         ],
-        empty(onlyDeletions ? 'No deletions' : 'No changes'),
+        empty(`No ${onlyDeletions ? 'deletions' : 'changes'} since ${dateTime(past.horizon.time)}`),
       ),
       past.horizon.revision > opened.revision && trimmedNote(past.horizon),
     ],
