@@ -1,7 +1,8 @@
 //! What a counter gains from one reading to the next.
 //!
 //! A fall by more than a tenth is a *reset*: the counter has begun again at 0. But meters send a single 0 when they start. So a low
-//! reading is only a *dip* if the next one is at or above the former value, and its meaning waits for that one.
+//! reading is only a *dip* if the next one is at or above the former value, and its meaning waits for that one. A counter that is
+//! below 0 has not begun again: it also counts down, as the meter of a house with solar panels does.
 
 use std::ops::Range;
 
@@ -46,7 +47,7 @@ impl Counter {
         let reading = Reading { at_us, value };
         self.low = None;
         match self.base {
-            Some(base) if value < base.value - base.value.abs() / 10.0 => {
+            Some(base) if (0.0..base.value - base.value / 10.0).contains(&value) => {
                 self.low = Some(reading);
                 [of_low, None]
             }

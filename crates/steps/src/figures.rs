@@ -110,7 +110,7 @@ impl Figures {
         let held = self.held.get_or_insert(new);
         held.min = held.min.min(new.min);
         held.max = held.max.max(new.max);
-        if new.last_us >= held.last_us {
+        if (new.last_us, new.last) >= (held.last_us, held.last) {
             (held.last, held.last_us) = (new.last, new.last_us);
         }
     }
@@ -122,7 +122,7 @@ impl Figures {
         self.weight = average.is_some().into();
     }
 
-    /// Adds the figures of further topics in the same step. Of two values with one timestamp, that of `other` is the last.
+    /// Adds the figures of further topics in the same step. Of two values with one timestamp, the greater is the last.
     pub fn join(&mut self, other: &Self) {
         self.end_us = other.end_us;
         self.topics += other.topics;

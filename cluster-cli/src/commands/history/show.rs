@@ -142,7 +142,7 @@ impl Show {
             _ if output.is_json() => output.json(whole),
             Some(steps) => output.table(
                 [
-                    name, "FROM", "COUNT", "MIN", "MEAN", "MAX", "LAST", "AVERAGE", "INCREASE",
+                    name, "FROM", "COUNT", "MIN", "MEAN", "MAX", "LAST", "AVERAGE", "INCREASE", "RESETS",
                 ],
                 steps.iter().map(step_row).collect(),
             ),
@@ -215,7 +215,7 @@ fn value_row(item: &ChangeItem) -> [String; 6] {
     ]
 }
 
-fn step_row(step: &PastStep) -> [String; 9] {
+fn step_row(step: &PastStep) -> [String; 10] {
     [
         step.name().to_owned(),
         step.from.clone(),
@@ -226,5 +226,6 @@ fn step_row(step: &PastStep) -> [String; 9] {
         or_dash(step.last),
         or_dash(step.average.map(rounded)),
         rounded(step.increase).to_string(),
+        step.resets.to_string(),
     ]
 }

@@ -145,7 +145,7 @@ impl fmt::Display for Doubt<'_> {
             Self::Mismatch(mismatch) => mismatch.fmt(formatter),
             Self::TooLarge => write!(
                 formatter,
-                "the query needs more than {} MiB of it; select fewer paths, or use a filter with more levels",
+                "the query needs more than {} MiB of it; select fewer paths, write `number(PATH)` or `text(PATH)` for a topic without its children, or use a filter with more levels",
                 OBJECT_BYTES_MAX >> 20
             ),
         }

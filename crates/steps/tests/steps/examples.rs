@@ -121,6 +121,21 @@ fn a_counter_bridges_all_but_a_deletion() {
 }
 
 #[test]
+fn a_counter_below_zero_has_no_resets() {
+    let steps = days(1, 999, &[(1, reading(5.0)), (2, reading(-3.0)), (3, reading(-120.0))]);
+    assert_eq!((steps[0].increase, steps[0].resets), (-125.0, 0));
+}
+
+#[test]
+fn the_last_value_of_a_group_does_not_depend_on_its_order() {
+    let [one, other] = [10.0, 20.0].map(|number| days(1, 999, &[(1, reading(number))]).remove(0));
+    for (mut group, further) in [(one.clone(), &other), (other.clone(), &one)] {
+        group.join(further);
+        assert_eq!(group.last(), Some(20.0));
+    }
+}
+
+#[test]
 fn no_figure_lies_beyond_the_extremes() {
     for number in [123_456_789.1, 0.1, f64::MAX] {
         let changes = Vec::from_iter((0..23).map(|hour| (hour, reading(number))));

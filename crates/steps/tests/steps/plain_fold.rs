@@ -99,7 +99,7 @@ fn plain(all: &[Written], step: &Range<u64>, is_running: bool) -> Plain {
             continue;
         };
         for (at, &(at_us, number)) in readings.iter().enumerate().skip(1) {
-            let is_low = former - number > former.abs() / 10.0;
+            let is_low = number >= 0.0 && former - number > former / 10.0 && former > 0.0;
             if is_low && readings.get(at + 1).is_some_and(|(_, next)| *next >= former) {
                 *dips += f64::from(step.contains(&at_us));
                 continue;
