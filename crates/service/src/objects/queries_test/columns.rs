@@ -398,7 +398,10 @@ async fn a_repeated_question_reads_only_the_whole_objects_that_have_changed() {
         };
         let (first, _) = ask(&all).await;
         ask(&all).await;
-        assert_eq!(ask(&all).await, (first.clone(), 0), "{condition}");
+        // An ordered result also reads the object that follows it.
+        let unchanged_rows = u64::from(matches!(goal(), Goal::Ordered { .. }));
+        let (again, rows) = ask(&all).await;
+        assert_eq!((again == first, rows), (true, unchanged_rows), "{condition}");
         let root = first[0]["topic"].as_str().unwrap();
         node.put(&format!("{root}/secret"), round).await;
         let (changed, rows) = ask(&all).await;
@@ -408,7 +411,8 @@ async fn a_repeated_question_reads_only_the_whole_objects_that_have_changed() {
             changed[0]
         );
         assert_eq!(ask(&narrow).await.0[0]["json"].get("secret"), None);
-        assert_eq!(ask(&all).await, (changed, 0), "{condition}");
+        let (again, rows) = ask(&all).await;
+        assert_eq!((again == changed, rows), (true, unchanged_rows), "{condition}");
     }
     tokio::time::sleep(Duration::from_secs(16 * 60)).await;
     node.service.objects().columns.trim(1 << 30);
