@@ -64,8 +64,8 @@ def questions(shape: Shape) -> list[Question]:
         ),
         Question(
             "whole objects below a limit",
-            query(FLEET, where=f"$.{shape.battery} < 20", limit=LIMIT),
-            "SELECT topic, doc FROM devices WHERE {battery} < 20",
+            query(FLEET, where=f"$.{shape.battery} < 20", limit=WHOLE_COUNT),
+            f"SELECT topic, doc FROM devices WHERE {{battery}} < 20 LIMIT {WHOLE_COUNT}",
             items,
         ),
         Question(
