@@ -16,7 +16,7 @@
 //! | `condition` | logical expressions over paths |
 //! | `measure` | the numbers that a report sums up |
 //! | `reach` | the topics and the parts of payloads that some paths read |
-//! | `pruning` | parses only what some paths read |
+//! | `pruning`, `thinning` | parses only what some paths read; first removes many other fields from the text |
 //! | `object` | a subtree as one value |
 //! | [`columns`] | the inputs of many objects, as arrays |
 //! | [`query`] | the objects that meet a condition, ordered or counted |
@@ -43,6 +43,7 @@ mod pruning;
 pub mod query;
 mod reach;
 mod scanner;
+mod thinning;
 mod value;
 
 pub use condition::{Condition, Parameters};

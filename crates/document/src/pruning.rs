@@ -11,6 +11,10 @@ use crate::Value;
 use crate::date::holds_date;
 use crate::document::begins_like_json;
 use crate::reach::{NOTHING, Paths};
+use crate::thinning::thinned;
+
+/// A shorter text has too few fields for [`thinned`] to pay.
+const THINNED_BYTES_MIN: usize = 256;
 
 /// The simple values at some paths as they are written, each with the [key](crate::Input::key) of its path.
 pub(crate) type Spellings = RefCell<Vec<(u64, Box<str>)>>;
@@ -24,6 +28,18 @@ struct Pruner<'a> {
 impl Paths {
     /// A simple value that is not read becomes `null`, and an array empty.
     pub fn parse(&self, text: &str, spellings: &Spellings) -> Result<Value, serde_json::Error> {
+        if text.len() >= THINNED_BYTES_MIN
+            && !self.is_read
+            && let Some(thin) = thinned(text, |name| self.within(name).is_some())
+            // An error must name its place in the original.
+            && let Ok(value) = self.parse_whole_text(&thin, spellings)
+        {
+            return Ok(value);
+        }
+        self.parse_whole_text(text, spellings)
+    }
+
+    fn parse_whole_text(&self, text: &str, spellings: &Spellings) -> Result<Value, serde_json::Error> {
         let mut deserializer = serde_json::Deserializer::from_str(text);
         let count = spellings.borrow().len();
         let parsed = Pruner { paths: self, spellings }.deserialize(&mut deserializer);

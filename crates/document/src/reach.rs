@@ -55,6 +55,8 @@ pub(crate) struct Paths {
     pub spelled_as: Option<u64>,
     /// Sorted by [`order`].
     fields: Vec<(String, Self)>,
+    /// The [bits](length_bit) of the lengths of their names. Most other names differ in that already.
+    lengths: u64,
 }
 
 pub(crate) static NOTHING: Paths = Paths {
@@ -64,6 +66,7 @@ pub(crate) static NOTHING: Paths = Paths {
     keeps_date: false,
     spelled_as: None,
     fields: Vec::new(),
+    lengths: 0,
 };
 static WHOLE: Paths = Paths {
     is_named: true,
@@ -72,6 +75,7 @@ static WHOLE: Paths = Paths {
     keeps_date: false,
     spelled_as: None,
     fields: Vec::new(),
+    lengths: 0,
 };
 
 impl Reach {
@@ -163,6 +167,7 @@ impl Paths {
                 }
             }
             [Selector::Name(name), rest @ ..] if name != OWN_VALUE && rest.len() < DEPTH_MAX => {
+                self.lengths |= length_bit(name.as_bytes());
                 let at = self.place_of(name.as_bytes()).unwrap_or_else(|at| {
                     self.fields.insert(at, (name.clone(), Self::default()));
                     at
@@ -176,6 +181,7 @@ impl Paths {
     }
 
     /// The parts of the field `name`, if any are read.
+    #[inline]
     pub fn within(&self, name: &str) -> Option<&Self> {
         match name {
             _ if self.is_whole => Some(&WHOLE),
@@ -184,7 +190,11 @@ impl Paths {
         }
     }
 
+    #[inline]
     fn field(&self, name: &[u8]) -> Option<&Self> {
+        if self.lengths & length_bit(name) == 0 {
+            return None;
+        }
         Some(&self.fields.get(self.place_of(name).ok()?)?.1)
     }
 
@@ -214,6 +224,10 @@ impl Paths {
             within.push_filters(&format!("{topic}/{name}"), filters);
         }
     }
+}
+
+const fn length_bit(name: &[u8]) -> u64 {
+    1 << (name.len() % 64)
 }
 
 /// An order of names in which the lengths decide most comparisons.

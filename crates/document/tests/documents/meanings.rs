@@ -320,6 +320,35 @@ fn a_constant_that_is_no_time_or_duration_is_refused() {
 }
 
 #[test]
+fn a_field_that_is_not_read_breaks_a_payload_as_any_other_does() {
+    let fields = r#""a":-0.5, "b" : "ü,}","n":1,"c":[1,{"n":2,"x":"\"]"}],"d":1e99,"e\u0041":null,"f":true,"g":false,"h":10,"n":3,"#;
+    let valid = format!(r#"{{{fields}"pad":"{}","z":0}}"#, "x".repeat(256));
+    let huge = "9".repeat(400);
+    let insertions = [
+        ",", "\"", "\\", "0", ".", "-", "e999", "}", "]", "{", ":", " ", "\n", "\u{1}", "\\ud800", &huge,
+    ];
+    let places = (1..valid.len()).filter(|at| valid.is_char_boundary(*at) && !valid[..*at].ends_with("xx"));
+    let mut broken_count = 0;
+    for at in places.chain(valid.len() - 9..valid.len()) {
+        let (before, after) = valid.split_at(at);
+        let shortened = format!("{before}{}", String::from_iter(after.chars().skip(1)));
+        let payloads = insertions.iter().map(|insertion| format!("{before}{insertion}{after}"));
+        for payload in payloads.chain([shortened, format!("{before}}}")]) {
+            let parsed = serde_json::from_str::<serde_json::Value>(&payload).ok();
+            let page = answer("$.state.n == 3", &[], Goal::Count, &[("a/state", &payload)]);
+            let matches = parsed.as_ref().is_some_and(|json| json["n"].as_f64() == Some(3.0));
+            assert_eq!(
+                (page.count, page.mismatched),
+                (Some(matches.into()), parsed.is_none().into()),
+                "{payload}"
+            );
+            broken_count += u32::from(parsed.is_none());
+        }
+    }
+    assert!(broken_count > 1_000, "{broken_count}");
+}
+
+#[test]
 fn a_simple_value_needs_no_payload_of_a_child() {
     let need = |condition| {
         let condition = Condition::parse_of_query(condition).ok();
