@@ -153,10 +153,11 @@ impl Rule {
     /// Whether a change from `before` to `after` can alter neither the verdict about the object, whatever its state, nor its causes.
     /// If so, returns when the clock may, unless that is as before.
     pub fn is_unaffected<'a>(&'a self, [before, after]: [Row<'_, 'a>; 2], moment: Moment<'_>) -> Option<Option<u64>> {
-        if !self.can_read(after, moment) || !self.can_read(before, moment) {
+        let is_equal = before.equals_without_alerts(after, 0..self.inputs.len())?;
+        if self.has_lapses(moment) && [before, after].iter().any(|row| self.is_ahead(*row, moment)) {
             return None;
         }
-        if before.equals(after, 0..self.inputs.len()) {
+        if is_equal {
             return Some(None);
         }
         let (unused, findings) = (&Findings::default(), &Findings::default());
@@ -181,14 +182,17 @@ impl Rule {
         are_alike.then(|| findings.review_at_us.get())
     }
 
-    /// A timestamp in the future may be from before the cluster's time was set back. Only its record shows that.
     fn can_read(&self, row: Row<'_, '_>, moment: Moment<'_>) -> bool {
+        row.knows_without_alerts(0..self.inputs.len()) && !(self.has_lapses(moment) && self.is_ahead(row, moment))
+    }
+
+    /// A timestamp in the future may be from before the cluster's time was set back. Only its record shows that.
+    fn is_ahead(&self, row: Row<'_, '_>, moment: Moment<'_>) -> bool {
         let latest_us = moment.now_us + 2 * TIMESTAMP_AHEAD_MAX_US;
         let is_ahead = |(column, input): (usize, &Input)| {
             input.is_time() && matches!(row.get(input, column), Datum::Number(time_us) if time_us > latest_us as f64)
         };
-        row.knows_without_alerts(0..self.inputs.len())
-            && !(self.has_lapses(moment) && self.inputs.iter().enumerate().any(is_ahead))
+        self.inputs.iter().enumerate().any(is_ahead)
     }
 
     fn has_lapses(&self, moment: Moment<'_>) -> bool {

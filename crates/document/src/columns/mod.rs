@@ -31,7 +31,7 @@ mod view;
 
 pub(crate) use self::cells::WORD_ROWS;
 pub(crate) use self::codes::Codes;
-pub use self::patch::Written;
+pub use self::patch::{Patcher, Written};
 pub use self::roots::compare as compare_roots;
 pub use self::rows::Rows;
 pub(crate) use self::span::Span;

@@ -220,6 +220,21 @@ impl<'a> Row<'_, 'a> {
             })
     }
 
+    /// Whether the `columns` have the same values as in `other`; `None` unless both rows [know](Self::knows_without_alerts) them.
+    pub(crate) fn equals_without_alerts(self, other: Row<'_, '_>, columns: Range<usize>) -> Option<bool> {
+        let ((_, row), (_, other_row)) = (self.position, other.position);
+        let mut is_equal = true;
+        for column in columns {
+            let (own, others) = (self.cells(column)?, other.cells(column)?);
+            if !own.knows(row) || !others.knows(other_row) || (own.marks(row) | others.marks(other_row)) & OF_ALERT != 0
+            {
+                return None;
+            }
+            is_equal = is_equal && own.equals(row, others, other_row);
+        }
+        (self.knows_without_alerts(0..0) && other.knows_without_alerts(0..0)).then_some(is_equal)
+    }
+
     /// Whether the `columns` have their values, and the same ones as in `other`.
     pub(crate) fn equals(self, other: Row<'_, '_>, columns: Range<usize>) -> bool {
         columns.into_iter().all(|column| {

@@ -65,16 +65,20 @@ impl Comparison {
         })
     }
 
-    /// Its results in both `scopes`, if it compares an input with a constant, and both values have the type of that constant.
+    /// Its results in both `scopes`, if it compares an input with a constant, and no loss of a value can make them unknown.
     pub fn plain_results<'a, S: Source<'a>>(&'a self, scopes: [&Scope<'_, 'a, S>; 2]) -> Option<[bool; 2]> {
         let (bound, Operand::Input(input, _)) = (self.as_bound(scopes[0].binding)?, &self.left) else {
             return None;
         };
-        let result = |scope: &Scope<'_, 'a, S>| {
-            self.operator
-                .compare_plain(scope.source.get(input, bound.column), bound.constant)
-        };
-        Some([result(scopes[0])?, result(scopes[1])?])
+        match scopes.map(|scope| scope.source.get(input, bound.column)) {
+            [Datum::Absent, Datum::Absent] if !self.is_order() => {
+                Some([matches!(self.operator, Operator::NotEqual); 2])
+            }
+            [before, after] => Some([
+                self.operator.compare_plain(before, bound.constant)?,
+                self.operator.compare_plain(after, bound.constant)?,
+            ]),
+        }
     }
 
     pub fn new(left: Operand, operator: Operator, right: Operand, text: &str) -> Self {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use banyan_api::object::ObjectPage;
 use banyan_core::command::AlertState;
 use banyan_document::alert::{Loss, Moment, Rule, Wait, next_state};
-use banyan_document::columns::{Table, Written};
+use banyan_document::columns::{Patcher, Table, Written};
 use banyan_document::query::{
     ClientCopy, Evaluation, Field, Goal, Order, Pass, Query, Selection, Side, Step, TooLarge,
 };
@@ -117,7 +117,7 @@ impl Store {
             let row = (topic, any_record(now_us, random));
             let is_created = records.insert(levels, row.clone()).is_none();
             let (root, part) = (&root, part(&row));
-            match table.patch(Written { root, part, is_created }, now_us) {
+            match table.patch(&mut Patcher::default(), Written { root, part, is_created }, now_us) {
                 true => patched_count += 1,
                 false => drop(unpatched.insert(root.clone())),
             }

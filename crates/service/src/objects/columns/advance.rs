@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use banyan_core::position::MessagePosition;
 use banyan_core::state::{ChangeScan, StateSnapshot};
-use banyan_document::columns::{Table, Written, compare_roots};
+use banyan_document::columns::{Patcher, Table, Written, compare_roots};
 
 use super::sets::Version;
 use super::{Columns, Scope};
@@ -56,7 +56,7 @@ pub(super) fn advance(
     }
     let mut table = Table::clone(&version.table);
     let reads_max = READS_MIN + table.row_count() / OBJECTS_PER_READ;
-    let mut scan = ChangeScan::default();
+    let (mut scan, mut patcher) = (ChangeScan::default(), Patcher::default());
     let mut position = Some(since);
     let mut roots = BTreeSet::new();
     let mut change_count = 0;
@@ -70,7 +70,7 @@ pub(super) fn advance(
                 && change.record.as_ref().is_some_and(|record| {
                     let is_created = record.created_revision() > version.revision;
                     with_part(&change.topic, record, |part| {
-                        table.patch(Written { root, part, is_created }, target.revision)
+                        table.patch(&mut patcher, Written { root, part, is_created }, target.revision)
                     })
                 });
             if !is_patched {
