@@ -15,7 +15,7 @@ use super::groups::Group;
 use super::mixture::{Mixture, Types};
 use super::select::Selected;
 use super::share::{Doubt, Place, Share};
-use super::{Goal, Order, Query, TooLarge, raw};
+use super::{Answer, Goal, Order, Query, TooLarge, raw};
 use crate::document::alone_if_large;
 use crate::input::Source;
 use crate::{Fit, Folded, Object};
@@ -35,7 +35,7 @@ const DOUBT_BYTES: usize = 320;
 pub(super) struct Row {
     pub topic: String,
     /// `None` if it is too large to be returned. It then keeps its place, and is a doubt while that is within the limit.
-    selected: Option<Selected>,
+    pub selected: Option<Selected>,
 }
 
 /// The numbers of objects in a result.
@@ -86,7 +86,7 @@ impl Row {
         }
     }
 
-    fn bytes(&self, rank: &[u8]) -> usize {
+    pub fn bytes(&self, rank: &[u8]) -> usize {
         let of_selected = |(json, computed): &Selected| json.len() + computed.as_ref().map_or(0, String::len);
         rank.len() + self.topic.len() + self.selected.as_ref().map_or(0, of_selected)
     }
@@ -319,18 +319,27 @@ impl Evaluation {
     /// # Errors
     /// The result is too large.
     pub fn finish(self) -> Result<ObjectPage, TooLarge> {
+        self.into_answer().map(Answer::into_page)
+    }
+
+    /// As [`finish`](Self::finish), with its objects as text.
+    ///
+    /// # Errors
+    /// The result is too large.
+    pub fn into_answer(self) -> Result<Answer, TooLarge> {
         self.check_rows()?;
         let groups = self.groups.iter().map(|(key, group)| group.totals().render(key));
-        Ok(ObjectPage {
+        let page = ObjectPage {
             count: (!self.is_paged()).then_some(self.counts.matches),
             mismatched: self.mismatched(),
             too_large: self.too_large(),
             doubts: self.doubts(),
-            items: self.returned_rows().map(|(_, row)| row.render(None)).collect(),
             groups: matches!(self.query.goal, Goal::Groups { .. }).then(|| groups.collect()),
             after: if self.is_paged() { None } else { self.after() },
             ..ObjectPage::default()
-        })
+        };
+        let rows = self.returned_rows().map(|(_, row)| Arc::clone(row)).collect();
+        Ok(Answer { page, rows })
     }
 
     /// The root and the JSON of each object that a client gets.

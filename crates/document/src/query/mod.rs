@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `share` | the part that one object has in a result |
 //! | `evaluation` | the result, as objects are added and removed |
+//! | `answer` | the finished result, as JSON |
 //! | `pass` | adds the objects of a table of columns |
 //! | `step` | replaces the objects that differ between two tables |
 //! | `sieve` | the short way of a pass for the usual conditions |
@@ -15,6 +16,7 @@
 //! | `select` | the paths and functions that are returned |
 //! | this one | the question |
 
+mod answer;
 mod copy;
 mod evaluation;
 mod firsts;
@@ -30,6 +32,7 @@ mod step;
 use banyan_api::object::{GROUPS_MAX, OBJECT_BYTES_MAX, RESULT_BYTES_MAX};
 use serde_json::value::RawValue;
 
+pub use self::answer::Answer;
 pub use self::copy::ClientCopy;
 pub use self::evaluation::Evaluation;
 pub use self::order::Order;

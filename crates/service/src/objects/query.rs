@@ -6,13 +6,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use banyan_api::object::ObjectPage;
 use banyan_budget::{Busy, PoolPermit};
 use banyan_core::party::PartyMember;
 use banyan_core::state::StateSnapshot;
 use banyan_core::topic::TopicName;
 use banyan_document::columns::Table;
-use banyan_document::query::{Evaluation, Pass, Query};
+use banyan_document::query::{Answer, Evaluation, Pass, Query};
 use banyan_document::{Condition, INPUTS_MAX, Input, Object};
 use banyan_runtime::blocking;
 use tokio::time::{Instant, timeout};
@@ -70,12 +69,7 @@ impl Objects {
     ///
     /// # Errors
     /// See [`QueryError`].
-    pub async fn query(
-        &self,
-        list: &mut List,
-        roots: &Roots,
-        evaluation: Evaluation,
-    ) -> Result<ObjectPage, QueryError> {
+    pub async fn query(&self, list: &mut List, roots: &Roots, evaluation: Evaluation) -> Result<Answer, QueryError> {
         let mut tries = Tries::default();
         let (evaluation, continues_after) = loop {
             match self.evaluate(list, roots, &evaluation, &mut tries).await? {
@@ -103,11 +97,10 @@ impl Objects {
         if let Some(last) = continues_after {
             list.confirm_branch(last, roots.levels);
         }
-        Ok(ObjectPage {
-            revision: list.revision(),
-            next,
-            ..evaluation.finish()?
-        })
+        let mut answer = evaluation.into_answer()?;
+        answer.page.revision = list.revision();
+        answer.page.next = next;
+        Ok(answer)
     }
 
     /// Keeps the whole objects of `result`, if a table can serve the same question.

@@ -43,7 +43,8 @@ async fn all_pages(node: &Node, access: &Arc<Access>, condition: &str, limit: us
             .objects()
             .query(&mut list, &roots_of("d/+"), node.evaluation(question()))
             .await
-            .unwrap();
+            .unwrap()
+            .into_page();
         items.append(&mut page.items);
     }
     json!(items)

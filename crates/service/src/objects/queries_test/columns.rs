@@ -243,12 +243,14 @@ async fn each_answer_equals_a_plain_fold_while_columns_come_and_go() {
         let evaluation = node.evaluation(query(condition, selected, goal));
         let (roots, scan_count) = (roots_of(filter), node.scan_count());
         let mut list = lists.start(access, snapshot.clone(), roots.listing());
-        let mut page = node
+        let answer = node
             .service
             .objects()
             .query(&mut list, &roots, evaluation.emptied())
             .await
             .expect(&context);
+        let (text, mut page) = (answer.to_json().unwrap(), answer.into_page());
+        assert!(text == serde_json::to_string(&page).unwrap(), "{context}");
         page.next = page.next.map(|_| String::new());
         served_count += u32::from(node.scan_count() == scan_count);
         // A query that has waited for columns answers at a later revision.

@@ -113,6 +113,7 @@ impl Node {
             .objects()
             .query(&mut list, &roots, self.evaluation(query))
             .await
+            .map(banyan_document::query::Answer::into_page)
     }
 
     fn evaluation(&self, query: Query) -> Evaluation {

@@ -22,7 +22,15 @@ pub(crate) async fn run<T: Send + 'static>(count: usize, render: impl FnOnce() -
 
 /// The response with what `make` returns, which contains `count` items.
 pub(crate) async fn respond<T: Serialize>(count: usize, make: impl FnOnce() -> T + Send + 'static) -> Answer {
-    let encoded = run(count, move || serde_json::to_vec(&make())).await;
+    respond_with(count, move || serde_json::to_vec(&make())).await
+}
+
+/// The response with the JSON that `encode` returns, which contains `count` items.
+pub(crate) async fn respond_with(
+    count: usize,
+    encode: impl FnOnce() -> Result<Vec<u8>, serde_json::Error> + Send + 'static,
+) -> Answer {
+    let encoded = run(count, encode).await;
     let body = encoded.map_err(|error| Failure::new(ProblemKind::Internal, error.to_string()))?;
     Ok(([(CONTENT_TYPE, "application/json")], body).into_response())
 }

@@ -95,17 +95,23 @@ pub(crate) async fn find(http: Caller, target: RequestTarget, headers: HeaderMap
     }
     let (mut pages, read) = Pages::begin(&http, roots(query.filter()?)?, &query).await?;
     pages.shorten_to(remaining);
-    let page = pages.next(&http).await?;
-    let response = match is_stream {
-        true if is_table => {
-            check_whole(&page, query.get("limit").is_some())?;
-            let (revision, is_partial) = (page.revision, page.partial);
-            let mut response = ndjson::spawn(&http, |http, writer| pages.write_rows(http, page, remaining, writer))?;
-            ndjson::mark_as_table(response.headers_mut(), revision, is_partial);
-            response
-        }
-        true => ndjson::spawn(&http, |http, writer| pages.write_lines(http, page, remaining, writer))?,
-        false => render::respond(weight(&page), move || page).await?,
+    let answer = pages.next_answer(&http).await?;
+    let response = if is_table {
+        let page = into_page(answer).await;
+        check_whole(&page, query.get("limit").is_some())?;
+        let (revision, is_partial) = (page.revision, page.partial);
+        let mut response = ndjson::spawn(&http, |http, writer| pages.write_rows(http, page, remaining, writer))?;
+        ndjson::mark_as_table(response.headers_mut(), revision, is_partial);
+        response
+    } else if is_stream {
+        let page = into_page(answer).await;
+        ndjson::spawn(&http, |http, writer| pages.write_lines(http, page, remaining, writer))?
+    } else {
+        let (count, bytes) = answer.size();
+        render::respond_with(render::weight(count, bytes), move || {
+            answer.to_json().map(String::into_bytes)
+        })
+        .await?
     };
     Ok(gzip::if_accepted(&headers, list::finish(response, read)))
 }
@@ -120,6 +126,11 @@ fn check_whole(page: &ObjectPage, has_limit: bool) -> Result<(), Failure> {
         return Ok(());
     };
     Err(Failure::new(ProblemKind::QueryTooLarge, detail))
+}
+
+async fn into_page(answer: query::Answer) -> ObjectPage {
+    let (count, bytes) = answer.size();
+    render::run(render::weight(count, bytes), move || answer.into_page()).await
 }
 
 fn weight(page: &ObjectPage) -> usize {
@@ -168,21 +179,19 @@ impl Pages {
     }
 
     async fn next(&mut self, http: &Caller) -> Result<ObjectPage, Failure> {
+        Ok(into_page(self.next_answer(http).await?).await)
+    }
+
+    async fn next_answer(&mut self, http: &Caller) -> Result<query::Answer, Failure> {
         let evaluation = Evaluation::new(Arc::clone(&self.question), self.now_us);
-        let page = http
-            .service
-            .objects()
-            .query(&mut self.list, &self.roots, evaluation)
-            .await;
-        let mut page = page.map_err(|error| Failure::of_query(&http.access, error))?;
-        if let Some(next) = &mut page.next {
+        let answer = http.service.objects().query(&mut self.list, &self.roots, evaluation);
+        let mut answer = answer.await.map_err(|error| Failure::of_query(&http.access, error))?;
+        if let Some(next) = &mut answer.page.next {
             *next = self.carried.cursor(next);
         }
-        Ok(ObjectPage {
-            horizon: self.coverage.horizon,
-            partial: self.coverage.partial,
-            ..page
-        })
+        answer.page.horizon = self.coverage.horizon;
+        answer.page.partial = self.coverage.partial;
+        Ok(answer)
     }
 
     /// As [`write_lines`](Self::write_lines), as CSV. After a failure, the stream is aborted.
