@@ -1,7 +1,5 @@
 //! The numbers of a record that a report sums up: those at a path, or the result of a function.
 
-use std::borrow::Cow;
-
 use crate::condition::{Binding, Field, Findings, Scope};
 use crate::datum::Datum;
 use crate::document::alone_if_large;
@@ -67,7 +65,9 @@ impl Measure {
                 findings,
             })),
             Kind::Wildcard(path) => {
-                (path.select(&document).iter().map(Cow::as_ref)).for_each(|value| take(Datum::of(Some(value))))
+                for value in path.select(&document) {
+                    take(Datum::of(Some(&value)));
+                }
             }
         }
         match findings.mismatch.get() {

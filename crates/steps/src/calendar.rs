@@ -6,6 +6,7 @@
 use std::num::{NonZeroU16, NonZeroU32};
 use std::ops::Range;
 
+use jiff::Timestamp;
 use jiff::civil::Date;
 use jiff::tz::Offset;
 
@@ -154,5 +155,5 @@ impl Grid {
 fn start_of_month_us(month: i64) -> i64 {
     let date = Date::new((month / 12).min(9_999) as i16, (month % 12 + 1) as i8, 1).unwrap_or_default();
     let start = Offset::UTC.to_timestamp(date.into());
-    start.map_or(LATEST_US as i64, |start| start.as_microsecond())
+    start.map_or(LATEST_US as i64, Timestamp::as_microsecond)
 }

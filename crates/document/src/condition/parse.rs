@@ -485,7 +485,7 @@ impl Parser<'_> {
                 self.needs.misfit.get_or_insert(error);
             }
             Operand::Parameter(place) if let Some(used) = self.needs.parameters.get_mut(*place) => {
-                used.expected = expected
+                used.expected = expected;
             }
             _ => {}
         }

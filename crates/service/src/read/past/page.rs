@@ -140,7 +140,7 @@ impl Values {
     /// Also returns the next place, from which the caller makes the cursor.
     pub fn page(
         &self,
-        place: Option<PageStart>,
+        place: Option<&PageStart>,
         rows_max: usize,
         bytes_max: usize,
     ) -> Result<(PastPage, Option<PageStart>), PageError> {
@@ -194,13 +194,13 @@ impl Values {
         })
     }
 
-    fn fill(&self, draft: &mut Draft, place: Option<PageStart>) -> Result<Option<PageStart>, PageError> {
-        let mut topics = self.topics_from(place.as_ref().map(|(name, _)| name.as_str()))?;
+    fn fill(&self, draft: &mut Draft, place: Option<&PageStart>) -> Result<Option<PageStart>, PageError> {
+        let mut topics = self.topics_from(place.map(|(name, _)| name.as_str()))?;
         while let Some((topic, current)) = topics.next()? {
             if draft.is_full() {
                 return Ok(Some((topic.to_string(), None)));
             }
-            let first = place.as_ref().filter(|(name, _)| name == topic.as_str());
+            let first = place.filter(|(name, _)| name == topic.as_str());
             if let Some(next) = self.add_topic(draft, &topic, current, first.and_then(|(_, stamp)| *stamp))? {
                 return Ok(Some((topic.to_string(), Some(next))));
             }

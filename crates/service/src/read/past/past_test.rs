@@ -36,8 +36,8 @@ fn pages(tree: &mut Tree, selection: Selection, rows_max: usize) -> Vec<PastPage
         readable,
         shown: Shown::brief(),
     });
-    let read = |place| match values.selection.steps.clone() {
-        None => values.page(place, rows_max, usize::MAX).unwrap(),
+    let read = |place: Option<PageStart>| match values.selection.steps.clone() {
+        None => values.page(place.as_ref(), rows_max, usize::MAX).unwrap(),
         Some(steps) => {
             let mut report = Report::begin(Arc::clone(&values), steps, place, rows_max, usize::MAX).unwrap();
             while !report.work().unwrap() {}

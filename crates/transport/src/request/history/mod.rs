@@ -125,7 +125,7 @@ impl Pages {
     ) -> Result<(PastPage, Option<PageStart>, Permit), Failure> {
         let (values, place) = (Arc::clone(&self.values), self.place.clone());
         let (mut page, next) = match values.selection.steps.clone() {
-            None => blocking::run_in_background(move || values.page(place, rows_max, bytes_max)).await?,
+            None => blocking::run_in_background(move || values.page(place.as_ref(), rows_max, bytes_max)).await?,
             Some(steps) => {
                 let begin = move || Report::begin(values, steps, place, rows_max, bytes_max);
                 let mut report = blocking::run_in_background(begin).await?;
