@@ -210,7 +210,7 @@ class Database:
         if not (isinstance(seconds, str) or (isinstance(seconds, int) and seconds > 0)):
             raise Refused("a step must be a positive whole number of seconds, or a length such as '1d'")
         query = {"step_s": seconds, "path": path, "zone": zone, "group_by": group_by, "step_offset_s": offset or None}
-        return await read_past(self._link, filter, query, options, steps_of)
+        return await read_past(self._link, filter, query, options, partial(steps_of, is_local=zone is not None))
 
     @eager
     def put(self, topic: str, value: object, **options: Unpack[WriteOptions]) -> Call[Written]:

@@ -69,7 +69,7 @@ class Step:
     topic: str
     """With `group_by`, the levels that the group has in common, joined by `/`."""
     at: datetime
-    """Its beginning, with the offset of the zone."""
+    """Its beginning, in the local time of `zone`, or else in UTC."""
     count: int
     """The number of readings within it."""
     min: float | None
@@ -127,14 +127,14 @@ def versions_of(page: dict[str, Any]) -> Iterable[Version]:
         )
 
 
-def steps_of(page: dict[str, Any]) -> Iterable[Step]:
+def steps_of(page: dict[str, Any], *, is_local: bool) -> Iterable[Step]:
     figures = "count", "min", "max", "sum", "last", "mean", "average", "increase", "resets", "mismatched"
     for step in page["steps"]:
         if "from" not in step:
             raise Refused("this node has no steps by the calendar: upgrade it")
         yield Step(
             topic=step.get("topic", step.get("group")),
-            at=datetime.fromisoformat(step["from"]),
+            at=datetime.fromisoformat(step["from"]) if is_local else _time_of(step["at"]),
             ends_at=_time_of(step["ends_at"]),
             topics=step.get("topics", 1),
             **{name: step[name] for name in figures},
