@@ -32,6 +32,7 @@ VARIABLES = {"BANYAN_WRITE_TIMEOUT_MS": "60000", "BANYAN_SYS_INTERVAL_S": "0", "
 
 # The function that writes a checkpoint. A timer begins one, whatever the readers do, and it costs as much as all earlier writes.
 CHECKPOINT = "write_sorted"
+TRIES = 5
 
 Work = Callable[[], object]
 Count = Callable[[Work, Work], int]
@@ -53,7 +54,7 @@ def instructions(_: int) -> None:
 
 @contextmanager
 def counting_node(shape: Shape) -> Iterator[Count]:
-    """A node with the devices. The function counts the instructions of all its threads for the second of two works."""
+    """A node with the devices. The function counts the instructions of all its threads for a work, but not its preparation."""
     with TemporaryDirectory(prefix="banyan-counts-") as name:
         wrapper = [word for word in callgrind.wrapper(Path(name)) if word not in callgrind.CACHES.split()]
         with started(VARIABLES, size=1, wrapper=wrapper) as cluster:
@@ -63,8 +64,8 @@ def counting_node(shape: Shape) -> Iterator[Count]:
 
 
 def count(cluster: Cluster, folder: Path, prepare: Work, work: Work) -> int:
-    """Repeats both if a checkpoint has fallen into the count."""
-    while True:
+    """The instructions of `work`. Repeats `prepare` and `work` if a checkpoint has fallen into the count."""
+    for _ in range(TRIES):
         prepare()
         settle(cluster)
         callgrind.control(cluster.nodes[0].pid, "zero")
@@ -79,6 +80,7 @@ def count(cluster: Cluster, folder: Path, prepare: Work, work: Work) -> int:
             dumped.unlink()
         if not any(CHECKPOINT in profile for profile in profiles):
             return sum(callgrind.read_profile(profile)["instructions"] for profile in profiles)
+    raise RuntimeError(f"a checkpoint fell into each of {TRIES} counts: measure on a quieter machine")
 
 
 def nothing() -> None:
